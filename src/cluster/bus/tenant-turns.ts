@@ -77,12 +77,22 @@ export class TenantTurns {
 
   /** Counts deliveries that another node or a sink has to answer. Returns what MUST be called once, when it has answered or never will. */
   countRemote(tenant: string, deliveries: number): () => void {
-    return this.#countUnanswered(this.#remote, remoteDeliveriesMax, tenant, deliveries);
+    const remote = this.#add(this.#remote, tenant, deliveries);
+    if (remote.count >= remoteDeliveriesMax) this.#holdBack(tenant, remote);
+    return () => this.#remove(remote, tenant, deliveries);
   }
 
   /** Counts deliveries through all their attempts, until their sinks have them. Returns what MUST be called once, at their end. */
   countOpen(tenant: string, deliveries: number): () => void {
-    return this.#countUnanswered(this.#open, openDeliveriesMax, tenant, deliveries);
+    const open = this.#add(this.#open, tenant, deliveries);
+    // The wait begins at the end of the turn, so that it does not cut the time slice of an overdue one.
+    if (open.count >= openDeliveriesMax) this.count(tenant, 0);
+    return () => this.#remove(open, tenant, deliveries);
+  }
+
+  /** Lets the senders wait as if too many deliveries were open, until the result is called. */
+  holdSenders(tenant: string): () => void {
+    return this.countOpen(tenant, openDeliveriesMax);
   }
 
   /** The senders wait for the sinks of their tenant. */
@@ -131,15 +141,16 @@ export class TenantTurns {
     else work();
   }
 
-  #countUnanswered(all: Map<string, Unanswered>, max: number, tenant: string, deliveries: number): () => void {
+  #add(all: Map<string, Unanswered>, tenant: string, deliveries: number): Unanswered {
     const own = all.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     all.set(tenant, own);
     own.count += deliveries;
-    if (own.count >= max) this.#holdBack(tenant, own);
-    return () => {
-      own.count -= deliveries;
-      if (own.count === 0 || own.cancelWait !== undefined) this.count(tenant, 0);
-    };
+    return own;
+  }
+
+  #remove(own: Unanswered, tenant: string, deliveries: number): void {
+    own.count -= deliveries;
+    if (own.count === 0 || own.cancelWait !== undefined) this.count(tenant, 0);
   }
 
   #holdBack(tenant: string, own: Unanswered): void {
@@ -159,7 +170,7 @@ export class TenantTurns {
       if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#remote.delete(tenant);
     }
     for (const [tenant, open] of this.#open) {
-      endWait(open, openDeliveriesMax);
+      if (!endWait(open, openDeliveriesMax) && open.count >= openDeliveriesMax) this.#holdBack(tenant, open);
       if (open.count === 0) this.#open.delete(tenant);
     }
     this.#areWorksFirst = !this.#areWorksFirst;

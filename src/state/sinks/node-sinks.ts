@@ -2,7 +2,7 @@ import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
 import type { Bypassed, ChooseBypassed } from '../../cluster/bus/bypass.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
-import { keptDeliveryWeight, openDeliveriesMax, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { must } from '../../core/assert.js';
@@ -327,7 +327,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       }
       deliveries = this.#toDeliveries(sinks, draft, kept, keeping);
       if (!deliveries.some(Boolean)) return found;
-      keeping.onEnd = this.#begin(kept.beat, draft.topic, sinks.length);
+      keeping.onEnd = kept.beat.begin();
       const beat = this.#beat.isOn ? this.#beat : kept.beat;
       later = beat.isOn ? beat.later : undefined;
       if (later !== undefined) this.#countHeld(draft.topic, sinks.length, later);
@@ -347,17 +347,6 @@ export class NodeSinks implements Sinks, SinkDirectory {
       (report) => keeping.published(report, options.level === 'handled'),
       (error: unknown) => keeping.thrown(error),
     );
-  }
-
-  /** Counts an event as open, for its beat and its tenant. Returns what MUST be called at its end. */
-  #begin(beat: Beat, topic: string, deliveries: number): () => void {
-    const [end, tenant] = [beat.begin(), findBusTenant(topic)];
-    if (tenant === undefined) return end;
-    const endDeliveries = tenantTurnsOf(this.#host.environment.clock).countOpen(tenant, deliveries);
-    return () => {
-      end();
-      endDeliveries();
-    };
   }
 
   /** A beat hands over all that it holds in one turn. So these deliveries hold the senders of their tenant back, like unanswered ones. */
@@ -406,8 +395,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
       concerns: concernsOf(host),
       ...(tenant !== undefined && {
         hasWindow: true,
-        holdSenders: () => tenantTurnsOf(clock).countOpen(tenant, openDeliveriesMax),
+        holdSenders: () => tenantTurnsOf(clock).holdSenders(tenant),
       }),
+      countOpen: (topic) => {
+        const owner = findBusTenant(topic);
+        return owner === undefined ? undefined : tenantTurnsOf(clock).countOpen(owner, 1);
+      },
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
       send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
       onStuck: () => this.#backlogs?.open(id),

@@ -21,6 +21,8 @@ export class Delivery implements Live<Delivery> {
   isLive = false;
   /** It has waited for a beat. */
   hasWaited = false;
+  /** See `SinkQueueDeps.countOpen`. */
+  endCount: (() => void) | undefined = undefined;
 
   constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
     this.event = event;
@@ -49,6 +51,8 @@ export interface SinkQueueDeps {
   readonly concerns: Concerns;
   /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its quota is low. */
   readonly hasWindow?: boolean;
+  /** Counts an event that has a deadline for the tenant of its topic, until the result is called. */
+  readonly countOpen?: (topic: string) => (() => void) | undefined;
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
   /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
@@ -115,8 +119,8 @@ export class SinkQueue {
   /** The last repetitions, less the failures since. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
-  /** Set until no event waits for a repetition. */
-  #releaseSenders: (() => void) | undefined;
+  /** Set until no event waits for a repetition, or one waits for another reason. A stuck sink must not stop its whole tenant. */
+  #endHold: (() => void) | undefined;
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
@@ -130,6 +134,7 @@ export class SinkQueue {
       return;
     }
     this.#open.add(delivery);
+    if (delivery.untilMs !== Infinity) delivery.endCount = this.#deps.countOpen?.(delivery.event.topic);
     this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
     this.#held.push(delivery);
     delivery.hasWaited = later !== undefined;
@@ -164,8 +169,10 @@ export class SinkQueue {
         () => this.#succeed(delivery),
         (error: unknown) => this.#fail(delivery, error),
       );
-      if (sent === undefined) [this.#lastError, this.#isRefusing] = [undefined, true];
-      return sent !== undefined;
+      if (sent !== undefined) return true;
+      [this.#lastError, this.#isRefusing] = [undefined, true];
+      this.#releaseSenders();
+      return false;
     } catch (error) {
       return this.#fail(delivery, error);
     }
@@ -203,19 +210,23 @@ export class SinkQueue {
     if (!delivery.isLive) return false;
     this.#unsent.add(delivery);
     // More events would share the same steps, until none of them reaches all its rules in time.
-    if (isBusyRefusal(error)) this.#releaseSenders ??= this.#deps.holdSenders?.();
+    if (isBusyRefusal(error)) this.#endHold ??= this.#deps.holdSenders?.();
+    else this.#releaseSenders();
     return false;
   }
 
   #finish(delivery: Delivery, error: ClusterError | undefined): void {
     this.#unsent.delete(delivery);
-    if (this.#releaseSenders !== undefined && this.#unsent.size === 0) {
-      this.#releaseSenders();
-      this.#releaseSenders = undefined;
-    }
+    if (this.#unsent.size === 0) this.#releaseSenders();
     if (!delivery.isLive) return;
     this.#open.delete(delivery);
+    delivery.endCount?.();
     delivery.done(error);
+  }
+
+  #releaseSenders(): void {
+    this.#endHold?.();
+    this.#endHold = undefined;
   }
 
   #toCause({ cause }: Silence): string {

@@ -89,17 +89,18 @@ describe('the turns of tenants', () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     let passedCount = 0;
-    const end = turns.countOpen('acme', openDeliveriesMax);
-    for (let left = 5; left > 0; left -= 1) {
+    const ends = [turns.countOpen('acme', openDeliveriesMax)];
+    for (let left = 7; left > 0; left -= 1) {
       turns.wait('acme', () => {
         passedCount += 1;
-        turns.count('acme', turnDeliveriesMax);
+        ends.push(turns.countOpen('acme', 1));
+        turns.count('acme', turnDeliveriesMax / 2);
       });
     }
     await clock.runAsync(2500);
-    assert.deepEqual([passedCount, turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [2, true, false]);
-    end();
+    assert.deepEqual([passedCount, turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [4, true, false]);
+    for (const end of ends.splice(0)) end();
     await clock.runAsync(100);
-    assert.deepEqual([passedCount, turns.isUsedUp('acme')], [5, false]);
+    assert.deepEqual([passedCount, turns.isUsedUp('acme')], [7, false]);
   });
 });

@@ -55,6 +55,29 @@ describe('the queue to a sink', () => {
     assert.equal(stuckCount, 0);
   });
 
+  it('holds the senders of its tenant back while the rules lack steps, but not when the rule is stuck afterwards', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let [error, holdCount] = [new ClusterError('overloaded', 'the rules of the tenant are busy'), 0];
+    const queue = new SinkQueue({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      clock,
+      concerns: new Concerns(clock),
+      send: () => Promise.reject(error),
+      holdSenders: () => {
+        holdCount += 1;
+        return () => void (holdCount -= 1);
+      },
+    });
+    const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
+    queue.add(new Delivery(event, undefined, Infinity, () => undefined));
+    await clock.runAsync(1000);
+    assert.equal(holdCount, 1);
+    error = new ClusterError('overloaded', 'too many events wait for the actions of the rule');
+    await clock.runAsync(1000);
+    assert.equal(holdCount, 0);
+  });
+
   it('repeats only a few refused events with a window, and more when they are taken', async () => {
     const clock = new Simulator({ seed: 1 });
     const busy = new ClusterError('overloaded', 'the rule is busy');
