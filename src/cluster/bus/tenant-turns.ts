@@ -95,11 +95,6 @@ export class TenantTurns {
     return this.countOpen(tenant, openDeliveriesMax);
   }
 
-  /** The senders wait for the sinks of their tenant. */
-  isBehind(tenant: string): boolean {
-    return this.#open.get(tenant)?.cancelWait !== undefined;
-  }
-
   /** This turn has no capacity left. */
   isFull(tenant: string): boolean {
     const slice = this.#slices.get(tenant);
@@ -109,7 +104,7 @@ export class TenantTurns {
 
   /** The senders must wait. */
   isUsedUp(tenant: string): boolean {
-    return this.isFull(tenant) || this.#remote.get(tenant)?.cancelWait !== undefined || this.isBehind(tenant);
+    return this.isFull(tenant) || (this.#remote.get(tenant)?.cancelWait ?? this.#open.get(tenant)?.cancelWait) !== undefined;
   }
 
   /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */

@@ -117,6 +117,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
       await site.plant.pass(5000);
       const acknowledged = clients.flatMap((client) => client.take()).filter((text) => text.startsWith('puback'));
       assert.deepEqual([out.length, acknowledged.length], [100, 100]);
+      assert.match(site.plant.node(at).metricsText(), /scalebus_mqtt_events_total\{.*"throttled".*\} [1-9]/);
     });
   }
 

@@ -12,7 +12,9 @@ export interface ThrottleDeps {
   readonly tenant: string | undefined;
 }
 
-const behindText = 'the rules of its tenant need more steps than it has, or many of its reports wait for their sinks';
+/** A shorter wait for the turn of a tenant is part of every burst. */
+const reportedWaitMs = 200;
+const behindText = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
 const joinedPausesMax = 16;
 /** A pause of this length is never put off. */
 const joinedPauseMs = 100;
@@ -118,13 +120,14 @@ export class MessageThrottle {
       turns.count(tenant, 1);
       return true;
     }
-    if (turns.isBehind(tenant)) context.reports.add('throttled', clientId, behindText);
+    const sinceMs = context.clock.now();
     const pass = (): void => {
       this.#pause = undefined;
+      if (context.clock.now() - sinceMs >= reportedWaitMs) context.reports.add('throttled', clientId, behindText);
       turns.count(tenant, 1);
       onDue();
     };
-    this.#pause = { untilMs: context.clock.now(), cancel: turns.wait(tenant, pass), pass };
+    this.#pause = { untilMs: sinceMs, cancel: turns.wait(tenant, pass), pass };
     return false;
   }
 }
