@@ -26,7 +26,7 @@ export type WeakPoint = Omit<Concern, 'kind'>;
 const concernsMax = 200;
 const charactersMax = 500;
 
-/** The open concerns of a node. A log line scrolls away, but these stay until their cause has ended or the node stops. */
+/** The open warnings of a node. A log line scrolls away, but these stay until their cause has ended or the node stops. */
 export class Concerns {
   readonly #clock: { wallMs(): number };
   /** Each kind has its own limit, so that many risks do not push out one loss. */
@@ -37,7 +37,7 @@ export class Concerns {
   };
 
   readonly #checks = new Set<() => readonly Concern[]>();
-  /** When `examine` first found each concern of its last result, by subject. */
+  /** When `examine` first found each warning of its last result, by subject. */
   #foundAtMs = new Map<string, number>();
   #findWeakPoints: () => readonly WeakPoint[] = () => [];
 
@@ -45,7 +45,7 @@ export class Concerns {
     this.#clock = clock;
   }
 
-  /** Replaces an earlier concern of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
+  /** Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
   raise({ kind, subject, message, remedy }: Concern): () => void {
     const open = this.#open[kind];
     const sinceMs = open.get(subject)?.sinceMs ?? this.#clock.wallMs();
@@ -61,13 +61,13 @@ export class Concerns {
     return Object.values(this.#open).flatMap((open) => Array.from(open, ([, concern]) => concern));
   }
 
-  /** Adds a function that reads concerns from the present state, for a cause whose begin and end nobody announces. It runs only in `examine`. */
+  /** Adds a function that reads warnings from the present state, for a cause whose begin and end nobody announces. It runs only in `examine`. */
   addCheck(find: () => readonly Concern[]): Unlisten {
     this.#checks.add(find);
     return () => void this.#checks.delete(find);
   }
 
-  /** The concerns of `list`, and the first 200 that the checks find now. */
+  /** The warnings of `list`, and the first 200 that the checks find now. */
   examine(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();
     const found = [...this.#checks]
@@ -81,12 +81,12 @@ export class Concerns {
     return Object.keys(this.#open).flatMap((kind) => all.filter((concern) => concern.kind === kind));
   }
 
-  /** Names the function that finds the weak points of this node. It runs only when somebody asks. */
+  /** Names the function that finds the single points of failure of this node. It runs only when somebody asks. */
   watch(find: () => readonly WeakPoint[]): void {
     this.#findWeakPoints = find;
   }
 
-  /** The first 200 weak points, and then one that counts the others. */
+  /** The first 200 single points of failure, and then one that counts the others. */
   weakPoints(): readonly WeakPoint[] {
     const all = this.#findWeakPoints();
     if (all.length <= concernsMax) return all;
@@ -95,7 +95,7 @@ export class Concerns {
   }
 }
 
-/** Each weak point once, although several nodes name it. */
+/** Each single point of failure once, although several nodes name it. */
 export function mergeWeakPoints(lists: readonly (readonly WeakPoint[] | undefined)[]): readonly WeakPoint[] {
   const all = lists.flatMap((list) => list ?? []);
   return [...new Map(all.map((one) => [`${one.subject}\n${one.message}`, one])).values()];
@@ -107,5 +107,5 @@ export function listNames(names: readonly string[]): string {
   return names.length > 10 ? `${shown} and ${names.length - 10} more` : shown;
 }
 
-/** The concerns of a node, for `scalebus status` and the console. */
+/** The warnings of a node, for `scalebus status` and the console. */
 export const concernsOf = perNode('concerns', (host) => new Concerns(host.parts.clock));

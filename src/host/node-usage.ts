@@ -12,7 +12,7 @@ const remedy =
 const closedText = 'a connection was closed, because the heap stays near its limit';
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
-/** The one count of what principals use on a node. It reports refusals, and keeps a concern open while the heap is the reason. */
+/** The one count of what principals use on a node. It reports refusals, and keeps a warning open while the heap is the reason. */
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);

@@ -15,7 +15,7 @@ export function announceZone(table: SharedTable, { zone = '' }: Readonly<Record<
 
 /**
  * `tags` are those of this node. A node of an earlier release cannot tell its zone. If zones counted beside it, the first upgraded nodes would get
- * all copies.
+ * all replicas.
  */
 export function createZoneOf(
   membership: Pick<Membership, 'self' | 'findMember'>,

@@ -22,7 +22,7 @@ interface Report {
 /** `bridge` is set if the problem is that this bridge cannot write. */
 type Found = readonly [problem: Problem, bridge: string | undefined];
 
-/** Resources that have failed, concerns, and bridges without a server. A bridge that cannot write is one problem. */
+/** Resources that have failed, warnings, and bridges without a server. A bridge that cannot write is one problem. */
 export function listProblems(
   reports: readonly Report[],
   bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'parts'>[],
@@ -60,7 +60,7 @@ export function listProblems(
     .map(([problem]) => problem);
 }
 
-/** Several nodes can have the same concern, such as a rule that fails on all of them. */
+/** Several nodes can have the same warning, such as a rule that fails on all of them. */
 function mergeConcerns(reports: readonly Report[]): readonly { nodes: string[]; concern: Concern }[] {
   const merged = new Map<string, { nodes: string[]; concern: Concern }>();
   for (const { node, concerns = [] } of reports) {

@@ -56,7 +56,7 @@ export function useLiveEvents(patterns: readonly string[], isWanted: boolean, se
   return isOn ? feed : { ...feed, state: 'paused' };
 }
 
-/** Events as JSON lines, as a trial of a rule reads them. */
+/** Events as JSON lines, as a dry run of a rule reads them. */
 export function eventsToLines(events: readonly Omit<LiveEvent, 'id' | 'source'>[]): string {
   return events.map(({ atMs, topic, value, headers }) => JSON.stringify({ atMs, topic, value, headers })).join('\n');
 }

@@ -6,7 +6,7 @@ import { canRead } from './session.js';
 
 const everyMs = 10_000;
 
-/** What is wrong although all nodes answer: resources that have failed, concerns about stored data, and bridges without a server. */
+/** What is wrong although all nodes answer: resources that have failed, warnings about stored data, and bridges without a server. */
 export function useModuleProblems(session: SessionInfo): readonly Problem[] {
   const reports = useApi(
     canRead(session, 'resources') ? address('resources/status', { revision: 0 }) : undefined,

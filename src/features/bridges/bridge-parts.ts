@@ -41,7 +41,7 @@ export interface QueueLeader {
   /** The age of the first record from a sequence on. */
   findAgeMs(from: number): number | Promise<number>;
   loadProgress(): Uint8Array | undefined;
-  /** Resolves when every copy of the queue has it. */
+  /** Resolves when every replica of the queue has it. */
   saveProgress(bytes: Uint8Array): Promise<void>;
 }
 

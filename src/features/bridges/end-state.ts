@@ -6,7 +6,7 @@ export interface EndStateOwner {
   readonly queue: StreamDefinition;
   /** A merge of the queue can lose the state, so the end MUST NOT confirm a message whose work is unfinished. */
   readonly canMerge: boolean;
-  /** Resolves when every copy of the queue has the state as it is now. */
+  /** Resolves when every replica of the queue has the state as it is now. */
   save(): Promise<void>;
   /** Makes a dead letter of a message that the end has confirmed. A replay sends it to the bridge. */
   giveUp(

@@ -33,7 +33,7 @@ const saveMs = 100;
 /** Keys that wait among others that pass make the progress large. So many open spans add 1 ms to the pause, up to `lookMs`. */
 const spansPerMs = 20;
 const lookMs = 1000;
-/** With `when_split: one`, a node sends for this time after its copy has confirmed it as the leader. The next leader waits longer. */
+/** With `when_split: one`, a node sends for this time after its follower has confirmed it as the leader. The next leader waits longer. */
 const leaseMs = 4000;
 const drainMs = 2000;
 /** A failover or a restart of the server is no concern. */

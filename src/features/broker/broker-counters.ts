@@ -68,7 +68,7 @@ export interface BrokerCounters {
   droppedNotAllowed: number;
   /** Clients that were reported as offline because their node was lost. */
   clientsLost: number;
-  /** Writes that were confirmed without a second copy, because no other broker was there. */
+  /** Writes that were confirmed without a second replica, because no other broker was there. */
   storedOnOneNode: number;
   /** Requests to the owner of a slot that had to be repeated. */
   slotRetries: number;

@@ -271,7 +271,7 @@ export interface KeptReport {
   order: ReportOrder | undefined;
 }
 
-/** The last values of a device, and when each one arrived. */
+/** The latest values of a device, and when each one arrived. */
 export interface DeviceValues {
   readonly properties: Readonly<Record<string, unknown>>;
   readonly timesMs: Readonly<Record<string, number>>;

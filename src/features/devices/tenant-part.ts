@@ -24,7 +24,7 @@ export function extend(host: FeatureHost): TenantPart {
   };
 }
 
-/** No list has a record with only commands. The empty record of a removed device stays, so that no old copy brings the device back. */
+/** No list has a record with only commands. The empty record of a removed device stays, so that no old replica brings the device back. */
 async function searchRecords({ parts }: FeatureHost, devices: NodeDevices, search: TenantSearch): Promise<void> {
   const { records } = devices;
   const remove = async (name: string): Promise<void> => {

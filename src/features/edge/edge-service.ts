@@ -164,7 +164,7 @@ function followHandlers(
 }
 
 /**
- * How far a stream of this hub has a log of an edge. It waits while a copy takes over, because an edge that is refused pauses longer each
+ * How far a stream of this hub has a log of an edge. It waits while a replica takes over, because an edge that is refused pauses longer each
  * time, and would come back long after the new leader.
  */
 async function askPosition(

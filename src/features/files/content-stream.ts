@@ -48,7 +48,7 @@ export class ContentStream {
     return next - 1;
   }
 
-  /** The leader and its copies; `undefined` while one of them is missing or behind. */
+  /** The leader and its followers; `undefined` while one of them is missing or behind. */
   async findReplicas(): Promise<ReadonlySet<string> | undefined> {
     const {
       home: leader,

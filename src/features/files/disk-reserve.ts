@@ -48,7 +48,7 @@ export class DiskReserve {
     }
   }
 
-  /** While a copy is missing, any node may get it. */
+  /** While a replica is missing, any node may get it. */
   async #findReplicas(stream: ContentStream): Promise<readonly string[]> {
     const { self, rpc } = this.#parts;
     const replicas = await stream.findReplicas();

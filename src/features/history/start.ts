@@ -33,7 +33,7 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
   const starting = definition && keepTrying(host, () => histories.run(definition));
-  // Copies need the registry and other nodes, which come only after this node has started.
+  // Replicas need the registry and other nodes, which come only after this node has started.
   if (starting && copiesOf(host) === undefined) await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
   return {
     histories,

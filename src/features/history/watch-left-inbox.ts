@@ -10,7 +10,7 @@ const inbox = `history.${nodeHistoryName}.inbox`;
 const periodMs = 30_000;
 
 /**
- * For a node without the option `history`: raises a concern while it is the leader of an inbox that records, and that no node empties.
+ * For a node without the option `history`: raises a warning while it is the leader of an inbox that records, and that no node empties.
  * It does not stop the recording, because the option may be missing by mistake.
  */
 export function watchLeftInbox(host: FeatureHost): void {

@@ -19,7 +19,7 @@ export function olderNodesToText(nodes: readonly string[]): string {
   return `${lack}: ${nodes.join(', ')}`;
 }
 
-/** Raises a concern while the cluster has such nodes, until the returned function is called. */
+/** Raises a warning while the cluster has such nodes, until the returned function is called. */
 export function watchOlderNodes(node: FeatureHost): Unlisten {
   let reported = '';
   let clear: (() => void) | undefined;

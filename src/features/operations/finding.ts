@@ -16,7 +16,7 @@ export function warnUnless(isGood: boolean, check: string, text: string, advice:
   return isGood ? { check, result: 'ok', text } : { check, result: 'warning', text, advice };
 }
 
-/** A weak point is a warning, because the node works. */
+/** A single point of failure has the level of a warning, because the node works. */
 export function weakPointToFinding({ subject, message, remedy }: WeakPoint): Finding {
   return { check: subject, result: 'warning', text: message, advice: remedy };
 }

@@ -20,7 +20,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   const { answers, missing } = await askEach(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
   const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
-  // A strict stream also waits for a copy, and after a restart of all nodes none of them may remember its leader.
+  // A strict stream also waits for a replica, and after a restart of all nodes none of them may remember its leader.
   const stopped = (await findStrictStreams(keys, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));

@@ -1,7 +1,7 @@
 import { type Concern, listNames } from '../../host/concerns.js';
 import { describeRole, type Keeping } from './weak-points.js';
 
-/** The data of one node that has fewer copies than it should have. A node can have thousands of streams, so they share one concern. */
+/** The data of one node that has fewer replicas than it should have. A node can have thousands of streams, so they share one warning. */
 export function findMissingCopies(keeping: Keeping): readonly Concern[] {
   return [...judgeLeaders(keeping), ...judgeNodes(keeping), ...judgeData(keeping)];
 }
@@ -13,7 +13,7 @@ function judgeLeaders({ leaderless }: Keeping): readonly Concern[] {
   return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${leaders}, or repair the network.` }];
 }
 
-/** Placement calls a slot complete when all running nodes have it, so only this shows that keys lack their third copy. */
+/** Placement calls a slot complete when all running nodes have it, so only this shows that keys lack their third replica. */
 function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
   const names = dataNodes.map(({ name }) => name);
   if (copies === undefined || !names.includes(self)) return [];
@@ -25,7 +25,7 @@ function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
     const lack = `the only nodes that run with a data folder are: ${listNames(names)}`;
     return toConcern(lack, 'Start the missing node, or add one.');
   }
-  // A cluster on one machine is set up that way, so it is a weak point.
+  // A cluster on one machine is set up that way, so it is a single point of failure.
   if (machines.length === 1 || machines.length >= copies) return [];
   const lack = `the nodes with a data folder run only on these machines: ${listNames(machines)}`;
   return toConcern(lack, 'Start the missing machine, or add one.');

@@ -125,7 +125,7 @@ export async function checkSeeds(
     failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
   });
   if (checks.length + failures.length > 0) {
-    // Each seed tells the versions and weak points of the whole cluster.
+    // Each seed tells the versions and single points of failure of the whole cluster.
     const found = [...failures, ...(await Promise.all(checks)).flat()];
     return [...new Map(found.map((one) => [JSON.stringify(one), one])).values()];
   }

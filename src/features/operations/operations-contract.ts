@@ -13,7 +13,7 @@ export interface NodeCondition {
   readonly storage: 'folder' | 'other' | 'none';
   /** Slots of placement that this node owns. */
   readonly slots: number;
-  /** What has no complete copy, or is moving. */
+  /** What has no complete replica, or is moving. */
   readonly unsettled: readonly string[];
   /** It is being drained, and other nodes have to wait. */
   readonly isNextToStop: boolean;
@@ -25,7 +25,7 @@ export interface NodeCondition {
 
 /** How a node is drained. */
 export interface DrainRequest {
-  /** The longest wait for complete copies. With 0 the node does not look at them. */
+  /** The longest wait for complete replicas. With 0 the node does not look at them. */
   readonly waitMs: number;
 }
 

@@ -17,7 +17,7 @@ const settleMs = 30_000;
 const noRegistryText =
   'the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one';
 
-/** Lets `status` list the weak points of this node, and the copies that its data lacks. */
+/** Lets `status` list the single points of failure of this node, and the replicas that its data lacks. */
 export function watchKeeping(node: FeatureHost): void {
   concernsOf(node).watch(() => findWeakPoints(readKeeping(node)));
   concernsOf(node).addCheck(() => findMissingCopies(readKeeping(node)));

@@ -48,7 +48,7 @@ export interface Keeping {
 }
 
 const enableReplication = 'set `copies: 3` on three nodes';
-/** A queue keeps its one copy when `copies: 1` is only removed. */
+/** A queue keeps its one replica when `copies: 1` is only removed. */
 const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
 
 /** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */

@@ -15,7 +15,7 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
       update(first);
       return {
         update,
-        // A tenant sees no concerns, so its rollout tells as a resource.
+        // A tenant sees no warnings, so its rollout tells as a resource.
         trouble: () => (first.tenant === undefined ? undefined : rollouts.findTrouble(first.name)),
         stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(first.name, undefined)),
       };

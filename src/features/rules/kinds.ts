@@ -70,7 +70,7 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
       const receiver = await receiversOf(host).start(name, documentToSettings(first));
       return {
         update: (document) => receiver.update(documentToSettings(document)),
-        // The operator gets a concern instead.
+        // The operator gets a warning instead.
         trouble: () => (tenant === undefined ? undefined : receiver.queue.findTrouble()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };

@@ -52,7 +52,7 @@ const queuedErrors = new WeakSet<Error>();
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
 const ofSomeText = 'events of some devices';
-/** Devices that a concern names. */
+/** Devices that a warning names. */
 const namedMax = 5;
 
 /** What the rule of a tenant keeps of its last failure. A tenant has many rules, and chooses the size of their events. */
@@ -194,7 +194,7 @@ export class RuleMonitor {
     this.#failures?.topics.worked(topic);
   }
 
-  /** A tenant sees no concerns, so its rule tells as a resource that it keeps failing. */
+  /** A tenant sees no warnings, so its rule tells as a resource that it keeps failing. */
   findTenantTrouble(): string | undefined {
     const failing =
       findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== ofSomeText);
@@ -224,7 +224,7 @@ export class RuleMonitor {
     this.report(error, message);
   }
 
-  /** The message of the step that fails with this error is sent later. Only its queue knows when the trouble is over, and has a concern of its own. */
+  /** The message of the step that fails with this error is sent later. Only its queue knows when the trouble is over, and has a warning of its own. */
   leaveToQueue(error: Error): void {
     queuedErrors.add(error);
   }
@@ -250,7 +250,7 @@ export class RuleMonitor {
     this.#hasJudged = false;
   }
 
-  /** Ends the concerns about failures. Work that is still running raises no new one. */
+  /** Ends the warnings about failures. Work that is still running raises no new one. */
   stop(): void {
     this.#isStopped = true;
     this.#failures?.removeCheck?.();
@@ -301,7 +301,7 @@ export class RuleMonitor {
     this.#fullLog.warn(`a rule ${why}: ${remedy}`, { rule: this.#rule, key });
     host?.concerns?.raise({
       kind: 'lost',
-      // The many rules of a tenant must not push out other concerns.
+      // The many rules of a tenant must not push out other warnings.
       subject: tenant === undefined ? `rule ${this.#rule}` : `rules of tenant ${tenant}`,
       message: `Rule ${this.#rule} ${why}, so it left out events, and alarms may be missing. Events: ${this.#refusedCount}.`,
       remedy,

@@ -53,7 +53,7 @@ export class RuleSink {
 
   /** Resolves when no node acknowledges without this version of the rule. */
   async use({ name, from, role }: CompiledRule, roles: readonly SinkRole[]): Promise<void> {
-    // A schedule takes no events. It is listed because other nodes must keep its copies.
+    // A schedule takes no events. It is listed because other nodes must keep its replicas.
     if (from.length === 0 && roles.length === 0) return this.stop('ended');
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
     const take = (kept: KeptEvent, isOwn?: boolean): Promise<void> | undefined => {

@@ -29,7 +29,7 @@ export interface RuleFlow {
   readonly onFailure: readonly FlowBox[];
 }
 
-/** An event for a trial. Without `topic` only the time passes. */
+/** An event for a dry run. Without `topic` only the time passes. */
 export interface TrialEvent {
   /** Milliseconds since 1970. @defaultValue the time of the event before */
   readonly atMs?: number;
@@ -40,7 +40,7 @@ export interface TrialEvent {
   readonly request?: boolean;
 }
 
-/** What a trial knows of one device. Its reports change `latest`. */
+/** What a dry run knows of one device. Its reports change `latest`. */
 export interface TrialDevice {
   readonly labels?: Readonly<Record<string, string>>;
   readonly settings?: Readonly<Record<string, unknown>>;
@@ -48,7 +48,7 @@ export interface TrialDevice {
   readonly latest?: Readonly<Record<string, unknown>>;
 }
 
-/** One thing that happened in a rule, as a trial and a tap show it. In a summary it is the first of `count` with the same step and outcome. */
+/** One thing that happened in a rule, as a dry run and a tap show it. In a summary it is the first of `count` with the same step and outcome. */
 export type RuleActivity = { readonly atMs: number; readonly node?: string; readonly count?: number } & (
   | {
       readonly kind: 'event';
@@ -60,7 +60,7 @@ export type RuleActivity = { readonly atMs: number; readonly node?: string; read
       readonly why?: string;
     }
   | ({ readonly kind: 'step' } & StepReport)
-  /** Only in a trial: what the rule would have sent. `target` is the topic, URL, service, stream or address. */
+  /** Only in a dry run: what the rule would have sent. `target` is the topic, URL, service, stream or address. */
   | { readonly kind: 'output'; readonly action: string; readonly target: string; readonly value: unknown }
   /** Only in a tap: the rule did more than a tap shows. */
   | { readonly kind: 'omitted'; readonly count: number }

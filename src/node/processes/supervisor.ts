@@ -3,7 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 
-/** `drain`: stop when all copies are complete. `kill`: end at once. */
+/** `drain`: stop when all replicas are complete. `kill`: end at once. */
 export type ProcessCommand = 'drain' | 'stop' | 'kill';
 
 /** What a supervisor does to the world. Processes have numbers from 1. */
@@ -27,7 +27,7 @@ interface Supervised {
   cancelTimer: CancelTimer | undefined;
 }
 
-/** A process that is being replaced waits this long for complete copies. */
+/** A process that is being replaced waits this long for complete replicas. */
 export const drainWaitMs = 300_000;
 const startMaxMs = 600_000;
 const stopMaxMs = 90_000;

@@ -11,7 +11,7 @@ import { hasStoredRole } from './api/stored-roles.js';
 import { folderContract } from './folder-contract.js';
 import type { PlacementHostOptions, RunningPlacement } from './start.js';
 
-/** One owner and one copy for each key. */
+/** One owner and one follower for each key. */
 export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
   uses: [registry, sinks],
@@ -25,7 +25,7 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
       { id: 'node' },
     );
-    // Rules of other nodes may need this one for their copies.
+    // Rules of other nodes may need this one for their replicas.
     if (copiesOf(host) !== undefined) await host.use(placement);
   },
 });
@@ -33,7 +33,7 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
 /** What a module that is built on a node takes from it: a gateway, a rule runner, a module of the program. */
 export interface NodeParts extends HostParts {
   /**
-   * Placement finds one node that owns each key, and keeps a copy on another one. This node takes part from the first call on. Rejects with
+   * Placement finds one node that owns each key, and keeps a replica on another one. This node takes part from the first call on. Rejects with
    * `not-started` before `start()` has resolved.
    */
   placement(): Promise<Placement>;

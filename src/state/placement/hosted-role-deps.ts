@@ -27,7 +27,7 @@ export interface HostedRoleDeps {
   readonly folders: MemberFolders;
   readonly registry: () => Registry;
   readonly copies: Copies | undefined;
-  /** Where a node runs: copies are kept on other hosts. */
+  /** Where a node runs: replicas are kept on other hosts. */
   readonly hostOf: (node: string) => string;
   readonly zoneOf: ZoneOf;
   readonly count: (event: PlacementEvent) => void;
@@ -39,7 +39,7 @@ export interface HostedRoleDeps {
   readonly erase: (run: () => Promise<void>) => Promise<void>;
 }
 
-/** A role as a module gives it, or one of which this node only keeps copies. */
+/** A role as a module gives it, or one of which this node only keeps replicas. */
 export interface RoleDefinition extends PlacementRole {
   readonly isCopyOnly?: true;
 }

@@ -32,7 +32,7 @@ import { countRecords, countSlots, recordsOf, type SlotCounts } from './slot-cou
 export class HostedRole implements PlacedRole {
   readonly name: string;
   readonly slots: number;
-  /** Resolves when each slot has an owner and those of this node have their copies, or when the role is left. */
+  /** Resolves when each slot has an owner and those of this node have their replicas, or when the role is left. */
   readonly ready: Promise<void>;
   #whenReady: (() => void) | undefined;
   #definition: RoleDefinition;
@@ -128,7 +128,7 @@ export class HostedRole implements PlacedRole {
     return this.#definition.isCopyOnly === true;
   }
 
-  /** Gives a role that owns no slot another definition with the same slots and format. The copies stay. */
+  /** Gives a role that owns no slot another definition with the same slots and format. The replicas stay. */
   redefine(definition: RoleDefinition): void {
     this.#definition = definition;
     this.#callbacks.role = definition;
@@ -313,7 +313,7 @@ export class HostedRole implements PlacedRole {
     return countSlots(this.name, this.#machine.context);
   }
 
-  /** The node that has the copy of a slot which this node owns. */
+  /** The node that has the replica of a slot which this node owns. */
   copyOf(slot: number): string | undefined {
     const { ownership } = this.#state(slot);
     return ownership === undefined ? undefined : findCopy(ownership)?.node;
@@ -353,7 +353,7 @@ export class HostedRole implements PlacedRole {
     const { ranking } = this.#machine.context;
     if (this.isStrict) degraded.look();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
-    // A role may have only three of five nodes. Then nobody can replace the third copy, and it must stay listed.
+    // A role may have only three of five nodes. Then nobody can replace the third replica, and it must stay listed.
     this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }

@@ -54,7 +54,7 @@ export interface RoleStance {
   readonly wantsStrict: boolean;
   /** See `RoleMode.isFirm`. */
   readonly isFirm: boolean;
-  /** It keeps copies for the others, and owns no slot. */
+  /** It keeps replicas for the others, and owns no slot. */
   readonly isCopyOnly?: true;
   /** Its state store is full, so the slots that it holds should not grow. */
   readonly isFull?: true;

@@ -40,7 +40,7 @@ export class RolePhases {
 
   /**
    * A new node gets slots when it has served for a while, so that a node which fails at once moves nothing. The first nodes need not wait.
-   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and keeps copies only if no other node can.
+   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and keeps replicas only if no other node can.
    */
   next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger, limits } = this.#context;
@@ -93,7 +93,7 @@ export class RolePhases {
     return [...this.#members].every((node) => this.#view.nodes.has(node) || ledger?.isLost(node) === true);
   }
 
-  /** True if each slot has an owner, and those of this node have their copies. */
+  /** True if each slot has an owner, and those of this node have their replicas. */
   get isReady(): boolean {
     const context = this.#context;
     return context.slots.every(({ index, ownership }) =>

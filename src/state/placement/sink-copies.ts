@@ -12,7 +12,7 @@ export interface SinkCopiesDeps {
   readonly logger: Logger;
   readonly sinks: SinkDirectory;
   readonly placement: {
-    /** Joins a role only to keep copies, or changes what it asks for. Returns false while this node runs, leaves or erases the role. */
+    /** Joins a role only to keep replicas, or changes what it asks for. Returns false while this node runs, leaves or erases the role. */
     keepCopies(role: SinkRole): boolean;
     findCopyOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
@@ -25,7 +25,7 @@ const lookMs = 100;
 const unlistMs = 5000;
 
 /**
- * Keeps copies of the roles of rules that run on too few nodes, so that their receipts mean two disks. The copies stay when such a rule is not
+ * Keeps replicas of the roles of rules that run on too few nodes, so that their receipts mean two disks. The replicas stay when such a rule is not
  * listed any more, because its only node may have been declared lost. They go when it is deleted.
  */
 export class SinkCopies {

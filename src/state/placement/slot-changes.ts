@@ -6,7 +6,7 @@ import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange } from './api.js';
 import { checkKey } from './check-role.js';
 
-/** Called with the number of copies when changes are confirmed; without it when the slot was lost before, or with the reason why nothing changed. */
+/** Called with the number of replicas when changes are confirmed; without it when the slot was lost before, or with the reason why nothing changed. */
 export type Confirmed = (copies: number | undefined, fault?: unknown) => void;
 
 interface PendingRecord {

@@ -106,7 +106,7 @@ async function askMember(node: HostNode, name: string, query: ReportQuery): Prom
   }
 }
 
-/** A node of `scalebus/core` never offers the service for reports, but it has concerns. */
+/** A node of `scalebus/core` never offers the service for reports, but it has warnings. */
 async function askConcerns({ rpc }: HostNode, name: string): Promise<Pick<NodeReport, 'concerns'>> {
   const concerns = await ask(rpc, concernsWire, undefined, { node: name, timeoutMs: answerMs });
   return concerns.length === 0 ? {} : { concerns };

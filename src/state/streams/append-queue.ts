@@ -38,7 +38,7 @@ interface Tries {
 export class AppendQueue {
   readonly #stream: string;
   readonly #parts: NodeStreamParts;
-  /** Found out by the first record, and again after each failure, because the stream may have got copies. */
+  /** Found out by the first record, and again after each failure, because the stream may have got followers. */
   #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
   #isSending = false;

@@ -155,7 +155,7 @@ export class HostedStream {
       counts: this.#counts,
       endError: () => this.#endError,
     });
-    // With a deadline: the records up to now may wait for a copy that does not come.
+    // With a deadline: the records up to now may wait for a replica that does not come.
     if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkLeader()]);
     return source;
   }
@@ -354,7 +354,7 @@ export class HostedStream {
     await this.leader.log.close();
   }
 
-  /** What a module has stored that reads the stream at its leader without a consumer. The copy has it too. */
+  /** What a module has stored that reads the stream at its leader without a consumer. The followers have it too. */
   loadOwnerState(): Uint8Array | undefined {
     return this.#positions.get(ownerKey);
   }

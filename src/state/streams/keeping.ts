@@ -61,7 +61,7 @@ function completeOwn(given: StreamDefinition, known: StreamDefinition, usual: Co
   const strict = given.strict ?? (known.strict === true && given.copies !== 1);
   const copies = given.copies ?? largest(known.copies, usual, strict ? 2 : 1);
   if (strict) return { copies, strict };
-  // A stored 1 keeps the option of the nodes from adding copies.
+  // A stored 1 keeps the option of the nodes from adding replicas.
   return copies > 1 || usual !== undefined || known.copies === 1 ? { copies } : {};
 }
 
@@ -75,12 +75,12 @@ function largest(...values: readonly (1 | Copies | undefined)[]): 1 | Copies {
   return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
 }
 
-/** The definition with the copies of the nodes' option. */
+/** The definition with the replicas of the nodes' option. */
 export function inherit(definition: StreamDefinition, copies: Copies): KeptDefinition {
   return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
 }
 
-/** Like `inherit`, for the time in which the first copy is filled: a strict stream would give no receipts until then. */
+/** Like `inherit`, for the time in which the first follower is filled: a strict stream would give no receipts until then. */
 export function inheritCopiesOnly(definition: StreamDefinition, copies: Copies): KeptDefinition {
   return { ...withoutKeeping(definition), copies, inherited: true };
 }
@@ -96,7 +96,7 @@ export function isBelow(definition: KeptDefinition, usual: Copies): boolean {
   return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
 }
 
-/** True if both have as many copies and are equally strict. */
+/** True if both have as many replicas and are equally strict. */
 export function isKeptAlike(left: StreamDefinition, right: StreamDefinition): boolean {
   return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
 }
@@ -136,7 +136,7 @@ export function findCommonCopies(options: readonly (CopiesOption | undefined)[])
   return options.includes(2) ? 2 : 3;
 }
 
-/** The copies of a new stream. A node without a data folder has no `own`, and follows the others. Earlier releases could keep none of them. */
+/** The replicas of a new stream. A node without a data folder has no `own`, and follows the others. Earlier releases could keep none of them. */
 export function findUsualCopies(
   own: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],

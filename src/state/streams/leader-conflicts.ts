@@ -136,7 +136,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   }
   await log.stored();
   let from = await target.transferPosition(name, log.id);
-  // A backup from before the stream got copies has the same log, and the other leader has its older records.
+  // A backup from before the stream got followers has the same log, and the other leader has its older records.
   const { id, lives } = await target.sourceInfo(name);
   const shared = id === log.id && lives !== undefined ? findLifeFork(stream.lives(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));

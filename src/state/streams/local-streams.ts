@@ -60,7 +60,7 @@ import { StreamMetrics } from './stream-metrics.js';
 /** Says how the transfers from and to a stream are doing. */
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
 
-/** A copy of this size is filled with one message. */
+/** A replica of this size is filled with one message. */
 const quickCopyBytes = 1024 * 1024;
 
 /** The streams that live on this node. */
@@ -174,7 +174,7 @@ export class LocalStreams implements StreamHost {
     return this.#copies?.has(name) === true;
   }
 
-  /** True while a stream without copies or a removed one has its files here. */
+  /** True while an unreplicated stream or a removed one has its files here. */
   usesLog(name: string): boolean {
     return this.#rows.has(name) || this.closed.isDeleting(name);
   }
@@ -244,7 +244,7 @@ export class LocalStreams implements StreamHost {
       await this.#streams.get(name)?.ready();
       return;
     }
-    // Records whose definition was lost get their copies afterwards.
+    // Records whose definition was lost get their followers afterwards.
     const isLater = (definition.copies ?? 1) > 1;
     const row = {
       definition: isLater ? withoutKeeping(definition) : definition,
@@ -268,7 +268,7 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Gives a stream of this leader the copies of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
+  /** Gives a stream of this leader the replicas of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
   raiseCopies(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
       const leader = this.#streams.get(name)?.leader;
@@ -341,7 +341,7 @@ export class LocalStreams implements StreamHost {
     await this.#drop(name, stream);
   }
 
-  /** True for a stream without copies that lives here, and for one whose records are on their way to another node. */
+  /** True for an unreplicated stream that lives here, and for one whose records are on their way to another node. */
   has(name: string): boolean {
     return (this.#streams.has(name) && this.#rows.has(name)) || this.#retired.has(name);
   }
@@ -503,7 +503,7 @@ export class LocalStreams implements StreamHost {
     return stream;
   }
 
-  /** Stores a record in a dead-letter stream. That is made when it is first needed, with the copies of its source. */
+  /** Stores a record in a dead-letter stream. That is made when it is first needed, with the replicas of its source. */
   readonly #bury: BuryIn = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
     const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };

@@ -80,7 +80,7 @@ const claimWaitMs = 2000;
 const answerWaitMs = 2000;
 /** How long `open` asks again while such a node starts or stops. Programs that start together rely on `not-found`. */
 const replicaWaitMs = 5000;
-/** How long it asks again while another node creates the stream, which may wait for the registry and its copies. */
+/** How long it asks again while another node creates the stream, which may wait for the registry and its replicas. */
 const creatorWaitMs = 15_000;
 /** How long a call waits to learn whether a stream without a leader is given up. */
 const registryWaitMs = 250;
@@ -137,7 +137,7 @@ export class NodeStreams implements Streams {
       append,
       backlogs: createBacklogStreams(this, append),
       replicasOf: (stream) => {
-        // While a leader is away, the directory may not know its last copies.
+        // While a leader is away, the directory may not know its last followers.
         const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];
         return [...new Set([...parts.directory.replicasOf(stream), ...own])];
       },
@@ -344,7 +344,7 @@ export class NodeStreams implements Streams {
     if (local === undefined) {
       throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
     }
-    // While replication is turned on node by node, there may be no second node for a copy.
+    // While replication is turned on node by node, there may be no second node for a replica.
     const copied = usualCopies?.() === undefined ? undefined : scheduler;
     await (copied ?? local.scheduler).schedule({ topic, value, headers }, atMs);
   }
@@ -525,7 +525,7 @@ export class NodeStreams implements Streams {
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
     const answer = isGivenUp ? 'none' : await this.#askFor(name, place.home);
     if (answer !== 'none' && answer !== 'creates' && answer !== 'has-partitions') return;
-    // The leader may have lost its disk, while another node has the copy and has not taken over yet.
+    // The leader may have lost its disk, while another node has the replica and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
     if (!answers.includes('may-have-it')) directory.forgetLeader(name);
@@ -580,7 +580,7 @@ export class NodeStreams implements Streams {
     return undefined;
   }
 
-  /** A node that is starting, or a copy without a leader, has a stream that no row names. A silent node counts as away. */
+  /** A node that is starting, or a replica without a leader, has a stream that no row names. A silent node counts as away. */
   async #findUnlistedReplicas(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
     const { self, servers, findHost, clock } = this.#parts;
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);

@@ -2,7 +2,7 @@ import type { Concerns } from '../../host/concerns.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import { logName } from './definition.js';
 
-/** Raises a concern when files of a stream without copies were deleted. */
+/** Raises a warning when files of an unreplicated stream were deleted. */
 export function reportMissingFiles(log: Log, stream: string, concerns: Concerns): void {
   log.listenMissing?.(() => {
     concerns.raise({
@@ -14,7 +14,7 @@ export function reportMissingFiles(log: Log, stream: string, concerns: Concerns)
   });
 }
 
-/** Returns logs for streams that raise a concern when a full disk makes them delete records. */
+/** Returns logs for streams that raise a warning when a full disk makes them delete records. */
 export function reportDrops(logs: Logs, concerns: Concerns): Logs {
   const report = (log: string, next: number): void => {
     concerns.raise({

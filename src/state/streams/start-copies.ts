@@ -54,13 +54,13 @@ const copyContract = defineService('scalebus.stream-copies', {
   },
 });
 
-/** A copy that is silent for this time is asked once more, and then replaced. */
+/** A replica that is silent for this time is asked once more, and then replaced. */
 const answerMs = 3000;
 /** The first step of a merge reads everything that the leader has written since the fork. */
 const mergeMs = 30_000;
 const fileWarningMs = 86_400_000;
 
-/** Lets this node keep copies of streams, and be the leader of such streams. */
+/** Lets this node keep replicas of streams, and be the leader of such streams. */
 export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
   const client = rpc.client(copyContract);
   const peer = (node: string): CopyPeer => {

@@ -40,7 +40,7 @@ export interface LocalStreamsParts {
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
   readonly concerns: Concerns;
-  /** The copies of a stream that is defined without its own. */
+  /** The replicas of a stream that is defined without its own. */
   readonly usualCopies?: () => Copies | undefined;
   /** Only with replication. */
   readonly sinks?: Sinks | undefined;
@@ -85,7 +85,7 @@ export type StreamState = Pick<StateStore, 'table' | 'stored'>;
 
 /** What the leader of a replicated stream works with. */
 export interface CopiedStorage {
-  /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
+  /** Its `stored` and its readers wait for the followers. So does `stored` of the state. */
   readonly log: Log;
   readonly state: StreamState;
   /** Reads like `log`, but waits at damaged records while a node that may have them is away. */
@@ -94,7 +94,7 @@ export interface CopiedStorage {
   readonly ownLog: Log;
   /** Nodes that have the records that were confirmed last. */
   readonly copies: () => number;
-  /** The nodes with a complete copy. */
+  /** The nodes with a complete replica. */
   readonly copyNodes: () => readonly string[];
   /** Rejects if the stream is strict, and another node may have given receipts. */
   readonly checkLeader: () => Promise<void>;
@@ -104,7 +104,7 @@ export interface CopiedStorage {
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }
 
-/** A stream without copies that gets some. */
+/** An unreplicated stream that gets followers. */
 export interface AdoptedStream {
   readonly stream: string;
   /** The id of its log, which it keeps. */

@@ -14,28 +14,28 @@ import type { PatientTable } from './patient-table.js';
 /** Where a node remembers the leaders that it saw. */
 type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
 
-/** What a leader says about the copies of its stream. */
+/** What a leader says about the followers of its stream. */
 export interface CopyNames {
-  /** Set while the stream has all its copies: the first of them, or the leader if it needs none. Other nodes may then delete theirs. */
+  /** Set while the stream has all its followers: the first of them, or the leader if it needs none. Other nodes may then delete theirs. */
   readonly copy?: string | undefined;
   /** The nodes that have every confirmed record. Earlier releases have only `copy`. */
   readonly copies?: readonly string[];
 }
 
-/** True if the stream has all its copies, and this node is none of them. */
+/** True if the stream has all its replicas, and this node is none of them. */
 export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean {
   return copy !== undefined && copy !== node && !copies.includes(node);
 }
 
-/** What a node that can keep copies says about itself. */
+/** What a node that can keep replicas says about itself. */
 export interface DataOffer {
   /** Its option `copies`. */
   readonly copies: CopiesOption | undefined;
-  /** It stops soon, and takes no new copy. */
+  /** It stops soon, and takes no new replica. */
   readonly isLeaving: boolean;
 }
 
-/** A node that can keep copies. */
+/** A node that can keep replicas. */
 export interface DataNode extends NodeId, DataOffer {
   /** False for an earlier release, which knows no third replica and no change of `copies` or `strict`. */
   readonly isCurrent: boolean;
@@ -59,7 +59,7 @@ export interface PlacedPartition {
   readonly place: StreamPlace & { readonly present: boolean };
 }
 
-/** The row of a node that can keep copies. */
+/** The row of a node that can keep replicas. */
 const dataRow = '$data';
 /** With the name of a stream, the row of a node that wishes to be its leader. */
 const wishRow = '$wish ';
@@ -119,7 +119,7 @@ export class StreamDirectory {
     return found;
   }
 
-  /** The leader that `find` gives, and its copies. */
+  /** The leader that `find` gives, and its followers. */
   replicasOf(name: string): readonly string[] {
     const place = this.find(name);
     return place === undefined ? [] : [...new Set([place.home, place.copy ?? place.home, ...(place.copies ?? [])])];
@@ -144,13 +144,13 @@ export class StreamDirectory {
     return names;
   }
 
-  /** Says that this node can keep copies; with `undefined`, that it cannot any more. */
+  /** Says that this node can keep replicas; with `undefined`, that it cannot any more. */
   offerData(offer: DataOffer | undefined): void {
     if (offer === undefined) this.#table.remove(dataRow);
     else this.#table.set(dataRow, textToBytes(JSON.stringify(offer)));
   }
 
-  /** The other nodes that can keep copies. */
+  /** The other nodes that can keep replicas. */
   dataNodes(): readonly DataNode[] {
     return this.#table.nodes().flatMap((node) => {
       const row = node.name === this.#self ? undefined : this.#table.rowsOf(node).get(dataRow);
@@ -180,7 +180,7 @@ export class StreamDirectory {
     return nodes.map((node) => node.name);
   }
 
-  /** Calls `see` when a node that can keep copies comes, goes or says something new. */
+  /** Calls `see` when a node that can keep replicas comes, goes or says something new. */
   listenToNodes(see: () => void): Unlisten {
     return this.#table.listen((change) => {
       if (change.kind === 'gone' || change.key === dataRow) see();

@@ -24,7 +24,7 @@ export interface RecordWatcher {
   addOrigin(origin: BatchOrigin): void;
 }
 
-/** What all leaders and copies of a node share. */
+/** What all leaders and followers of a node share. */
 export interface LeaderParts {
   readonly logger: Logger;
   readonly capacity?: IndexCapacity;

@@ -155,7 +155,7 @@ export class StreamRecorder {
     });
   }
 
-  /** The concern stays after the next event, because a consumer passes the gap without a word. */
+  /** The warning stays after the next event, because a consumer passes the gap without a word. */
   #reportLeftOut(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
     const stream = this.#leader.name;

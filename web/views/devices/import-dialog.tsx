@@ -32,7 +32,7 @@ export interface ImportProps {
   readonly onClose: () => void;
 }
 
-/** Each trial is a request with an audit line. */
+/** Each dry run is a request with an audit line. */
 const triedMax = 500;
 const shownMax = 100;
 const badges = {

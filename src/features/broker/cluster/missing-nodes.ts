@@ -55,7 +55,7 @@ export class MissingNodes {
   /** See `SlotHost.mayLackReplicas`. A broker that is alone cannot tell what a single other one has accepted without it. */
   mayLackReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
-    // A third copy may lag behind.
+    // A third replica may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
   }
 

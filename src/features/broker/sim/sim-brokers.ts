@@ -38,7 +38,7 @@ export class SimBrokers {
     this.#options = options;
   }
 
-  /** Every node sees all others, and each slot has one owner and a complete copy. */
+  /** Every node sees all others, and each slot has one owner and a complete follower. */
   get isCalm(): boolean {
     const { running } = this.cluster;
     if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
@@ -57,7 +57,7 @@ export class SimBrokers {
     return started.broker;
   }
 
-  /** The nodes that own a client id or a retained topic, and that keep its copy. */
+  /** The nodes that own a client id or a retained topic, and that keep its replica. */
   placeOf(key: string): { readonly owner: string; readonly copy: string } {
     const explain = (name = ''): ReturnType<Placement['explain']> | undefined =>
       this.#started.get(name)?.placement.explain('mqtt', key);

@@ -38,7 +38,7 @@ export type LogLine = readonly [
   text: string,
 ];
 
-/** The last values and the log of a device, or a part of them. */
+/** The latest values and the log of a device, or a part of them. */
 export interface Activity {
   readonly values: readonly LastValue[];
   readonly log: readonly LogLine[];

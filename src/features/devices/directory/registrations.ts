@@ -73,7 +73,7 @@ export class Registrations {
     if (tally !== undefined && Number.isFinite(tally.untilMs)) tally.untilMs = -Infinity;
   }
 
-  /** Each record has a copy, so the count lacks none while only one node is missing. */
+  /** Each record has a second replica, so the count lacks none while only one node is missing. */
   #requireAllRecords(): void {
     const { owners, context } = this.#sources;
     if (owners.missingNodes.length < 2 || context.clock.now() >= this.#waitsUntilMs) return;

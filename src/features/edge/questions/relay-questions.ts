@@ -30,7 +30,7 @@ async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrde
   return typeof url === 'string' ? { ...rest, url } : rest;
 }
 
-/** A hub that lacks the method has neither wanted values nor rollouts. */
+/** A hub that lacks the method has neither desired values nor rollouts. */
 function skipEarlierRelease(error: unknown): null {
   if (error instanceof ClusterError && error.code === 'not-found' && error.ran !== true) return null;
   throw error;

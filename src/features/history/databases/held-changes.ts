@@ -15,7 +15,7 @@ export interface HeldChange {
 /** The memory of the changes that are written together. */
 const batchBytes = 1_048_576;
 
-/** The stream in which changes wait for the removal of their device. It is made by the first one, with the limits and copies of the queue. */
+/** The stream in which changes wait for the removal of their device. It is made by the first one, with the limits and replicas of the queue. */
 export class HeldChanges {
   readonly #streams: NodeStreams;
   readonly #name: string;

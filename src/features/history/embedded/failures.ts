@@ -11,7 +11,7 @@ const hurriedPauseMs = 4000;
 /** The first failures usually come from a stream that changes its leader. */
 const quietFailures = 3;
 
-/** The failures in a row of one kind of work. They delay the next try, and become a concern. */
+/** The failures in a row of one kind of work. They delay the next try, and become a warning. */
 export class Failures {
   readonly #parts: LeaderParts;
   readonly #work: string;
@@ -44,7 +44,7 @@ export class Failures {
     this.#retryAtMs = this.lacksHeadroom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
-  /** A pause ends when a stream gets another leader or other copies, because their lack is the usual cause. */
+  /** A pause ends when a stream gets another leader or other replicas, because their lack is the usual cause. */
   get mayTry(): boolean {
     return this.#parts.clock.now() >= this.#retryAtMs || this.#findPlaces() !== this.#places;
   }

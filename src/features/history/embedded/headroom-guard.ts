@@ -15,7 +15,7 @@ export interface HeadroomClaim {
 
 /** A job looks at the disks again when it has written an eighth of their space, or this much. */
 const betweenLooksBytes = 8 * 1024 * 1024;
-/** Files are deleted a moment after a trim, and later still on the copies. */
+/** Files are deleted a moment after a trim, and later still on the replicas. */
 const deletionWaitsMs = [50, 250, 700];
 
 /**

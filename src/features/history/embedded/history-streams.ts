@@ -24,7 +24,7 @@ export const ownTopics = {
 
 /**
  * A stream deletes only whole files, and never its last one. The record behind this value begins a new file on every node that has the stream,
- * so no copy needs an order of its own.
+ * so no replica needs an order of its own.
  */
 export function createFiller(): Uint8Array {
   return new Uint8Array(cleanedFileBytes);

@@ -140,7 +140,7 @@ export class PageStore {
       if (batch.kind === 'gap') continue;
       cursor.open(batch);
       while (cursor.move() && cursor.sequence <= Math.max(sequence, last)) {
-        // A record without a topic stands for one that a copy has never got.
+        // A record without a topic stands for one that a replica has never got.
         if (cursor.topic === '') continue;
         const value = streams.parts.decoder.decode(cursor.bytes, cursor.valueStart, cursor.valueEnd);
         if (!(value instanceof Uint8Array)) continue;

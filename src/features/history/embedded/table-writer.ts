@@ -31,7 +31,7 @@ export async function measureWrites(
   return totalBytes;
 }
 
-/** Bytes that are stored together. One wait for the disk and the copies serves all of them. */
+/** Bytes that are stored together. One wait for the disk and the replicas serves all of them. */
 const groupBytes = 512 * 1024;
 
 /** Writes sorted blocks as the tables of a run. They count only when a commit names them. */

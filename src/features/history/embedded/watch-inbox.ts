@@ -7,7 +7,7 @@ const periodMs = 5000;
 /** A leader that keeps up has at most two quarters of the inbox in its memory. */
 const warnShare = 0.75;
 
-/** Raises a concern at the leader of an inbox before it is full. The result ends the watch. */
+/** Raises a warning at the leader of an inbox before it is full. The result ends the watch. */
 export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: Concerns): CancelTimer {
   let clear: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {

@@ -2,7 +2,7 @@ import type { CancelToken } from '../../../core/cancel.js';
 import type { RpcApi } from '../../../cluster/rpc/api.js';
 import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
-/** What the built-in actions of rules take from their node. A trial has services that only record. Every promise MUST settle in a limited time. */
+/** What the built-in actions of rules take from their node. A dry run has services that only record. Every promise MUST settle in a limited time. */
 export interface RuleServices {
   readonly invoke: RpcApi['invoke'];
   /** A command through the directory of devices, which can keep it. */
@@ -30,7 +30,7 @@ export interface RuleServices {
   createId(): string;
   /** Gets what became of each step, while somebody watches a rule. */
   readonly onStep: ((report: StepReport) => void) | undefined;
-  /** In a trial: the results of named steps. */
+  /** In a dry run: the results of named steps. */
   readonly answers?: ReadonlyMap<string, unknown>;
 }
 

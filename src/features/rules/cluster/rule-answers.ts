@@ -52,7 +52,7 @@ export interface RuleCheck {
   readonly rules: readonly { readonly name: string; readonly flow: RuleFlow }[];
 }
 
-/** Rules and at most 1000 events to try them on. Nothing leaves the trial. */
+/** Rules and at most 1000 events to try them on. Nothing leaves the dry run. */
 export interface TrialRequest {
   readonly text: string;
   readonly events: readonly TrialEvent[];
@@ -64,7 +64,7 @@ export interface TrialRequest {
   readonly devices?: Readonly<Record<string, TrialDevice>>;
 }
 
-/** What happened in a trial, in order. `isCut`: it was ended at 5000 entries. */
+/** What happened in a dry run, in order. `isCut`: it was ended at 5000 entries. */
 export interface TrialResult {
   readonly faults: readonly RuleFault[];
   readonly activity: readonly RuleActivity[];

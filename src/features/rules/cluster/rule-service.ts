@@ -84,7 +84,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         ),
       try: (request, context) =>
         withHeap(pool, async (heap) => {
-          // In a list, so that the parsed text is not held during the trial.
+          // In a list, so that the parsed text is not held during the dry run.
           const [trial] = await withSources(
             node,
             { text: request.text, heap },
@@ -232,7 +232,7 @@ async function withSources<Result>(
   if (typeof given !== 'string' || given.length > textLengthMax) {
     throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
   }
-  // Nothing is sent in a check or a trial. This stand-in fits every secret, and keeps the columns of the text.
+  // Nothing is sent in a check or a dry run. This stand-in fits every secret, and keeps the columns of the text.
   const text = given.replaceAll(hiddenText, 'https://hidden');
   // The compiler has no limits, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };

@@ -48,7 +48,7 @@ export class ServedRules {
     this.language = { findModel: (product) => productsOf(node).find(product)?.model };
   }
 
-  /** Checks and trials know all steps and functions that rules of this node have. */
+  /** Checks and dry runs know all steps and functions that rules of this node have. */
   extend({ steps, functions, expressionStepsMax }: RuleExtensions): void {
     const { language } = this;
     this.language = {
@@ -131,7 +131,7 @@ export class ServedRules {
     });
   }
 
-  /** A trial must not read other files of the node than the tables that its rules use. */
+  /** A dry run must not read other files of the node than the tables that its rules use. */
   async openTable(
     table: string,
     preferred: readonly string[],

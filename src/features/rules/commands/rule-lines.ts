@@ -53,7 +53,7 @@ export function stateToLines({ timers, windows, alarm, previous, published, pend
   ].map((line) => escapeControls(line));
 }
 
-/** One entry of a trial or a tap. */
+/** One entry of a dry run or a tap. */
 export function activityToLine(activity: RuleActivity): string {
   const head = [timeToText(activity.atMs).slice(11, 23), activity.node].filter(Boolean).join(' ');
   const why = 'why' in activity ? ` (${activity.why})` : '';

@@ -81,7 +81,7 @@ function printEnd({ print }: Work, { faults, rules }: TrialEnd): void {
   }
 }
 
-/** The payload of an MQTT client is bytes, so it is bytes in a trial too. */
+/** The payload of an MQTT client is bytes, so it is bytes in a dry run too. */
 function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): TrialEvent {
   const [, topic, rest] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
   if (topic === undefined) {

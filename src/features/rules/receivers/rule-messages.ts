@@ -84,7 +84,7 @@ export class RuleMessages implements StepMessages {
     return this.#announce(queues, alarms);
   }
 
-  /** Puts a text into the queue of a receiver. A trial has no receivers, and sends nothing. */
+  /** Puts a text into the queue of a receiver. A dry run has no receivers, and sends nothing. */
   async tell(name: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void> {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
     if (receivers === undefined) return;

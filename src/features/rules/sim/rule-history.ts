@@ -52,10 +52,10 @@ export const slackMs = 300;
 /** The order of a timer and an event is open if they are this close: nodes know each other's clocks no better. */
 export const tieMs = 30;
 
-/** The copy gets each change within this time. */
+/** The follower gets each change within this time. */
 export const copiedMs = 200;
 
-/** True if a node lost what it got at this time: it was dead, or died before its copy had the change. */
+/** True if a node lost what it got at this time: it was dead, or died before its follower had the change. */
 export function isLostWith(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
   return outages.some(
     ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - copiedMs && atMs <= untilMs,

@@ -68,7 +68,7 @@ export class SimRules {
     await cluster.settle(Promise.all(names.map((name) => this.startRules(name))));
   }
 
-  /** Lets time pass until each slot has one owner and a complete copy. */
+  /** Lets time pass until each slot has one owner and a complete follower. */
   async calm(): Promise<void> {
     for (let step = 0; step === 0 || !this.#isCalm(); step += 1) {
       assert(step < 1200, 'rules that are calm within two minutes');

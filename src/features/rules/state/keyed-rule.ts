@@ -70,7 +70,7 @@ type OwnerRequest =
 /** A rule with state as a role of placement: brings events and requests to the owner of their key. */
 export class KeyedRule {
   readonly state: RuleState;
-  /** What other nodes need to keep copies. */
+  /** What other nodes need to keep replicas. */
   readonly role: SinkRole;
   readonly #deps: KeyedRuleDeps;
   readonly #slots = new Map<number, OwnedSlot>();

@@ -67,7 +67,7 @@ export function readList<List extends readonly unknown[]>(codec: Codec, bytes: U
   return list as unknown as List;
 }
 
-/** One slot in this process, for a trial without a cluster. */
+/** One slot in this process, for a dry run without a cluster. */
 export function createLocalRole(role: PlacementRole): RuleRole {
   const records = new Map<string, Uint8Array>();
   const writeSlot: PlacedRole['writeSlot'] = async (_slot, changes) => {

@@ -323,7 +323,7 @@ export class RuleState {
     for (const slot of this.#deps.slots.values()) this.write(slot);
   }
 
-  /** Gives the changes of a slot to placement, and runs the actions when the copy has them. */
+  /** Gives the changes of a slot to placement, and runs the actions when the followers have them. */
   write(slot: OwnedSlot): void {
     this.store.memory?.onWritten(slot);
     if (slot.changed.size + slot.changes.length + slot.unconfirmed.length === 0) return;

@@ -21,7 +21,7 @@ export class WaitingEvents {
     this.#keys = this.keyed.findSlotKeys();
   }
 
-  /** Resolves when the copies have the event. Throws `invalid-value`. */
+  /** Resolves when the replicas have the event. Throws `invalid-value`. */
   add(event: RuleEvent, id: string): Promise<void> | undefined {
     const { keyed } = this;
     if (!keyed.serves(this.#key)) this.#key = this.#keys.find((key) => keyed.serves(key)) ?? this.#key;

@@ -188,7 +188,7 @@ export class PastTrial {
   }
 
   *#describe({ rule, monitor, alarms }: PastRule, reachedMs: number): Sliced<PastVersion> {
-    // Nobody subscribes in a trial.
+    // Nobody subscribes in a dry run.
     const counters = { ...monitor.counters, unheard: 0 };
     const { lastError } = monitor;
     const hint =

@@ -14,7 +14,7 @@ import { TrialClock } from './trial-clock.js';
 import { createTrialFacts, createTrialFeed, type TrialFacts } from './trial-devices.js';
 import { createTrialServices, type RecordOutput, withoutEffects } from './trial-services.js';
 
-/** What a trial runs. */
+/** The input of a dry run. */
 export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly sources: readonly RuleSource[];
   readonly language: RuleLanguage;
@@ -36,7 +36,7 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
 /** `hasPlans`: more may happen if more time passes. */
 export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & { readonly hasPlans: boolean };
 
-/** Runs rules on their own bus and clock. Nothing leaves the trial. */
+/** Runs rules on their own bus and clock. Nothing leaves the dry run. */
 export function runTrial(setup: TrialSetup): Promise<TrialEnd> {
   return new RuleTrial(setup).run();
 }
@@ -140,7 +140,7 @@ class RuleTrial {
   #summarize(runner: RuleRunner): TrialResult['rules'] {
     const rules = runner.compiled();
     return runner.stats().map((stats, index) => {
-      // Nobody subscribes in a trial.
+      // Nobody subscribes in a dry run.
       const counters = { ...stats.counters, unheard: 0 };
       const found =
         this.#topics.size === 0

@@ -25,13 +25,13 @@ export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, Trial
   return new Map(Object.entries(given).map(([name, device]) => [toName(name), readDevice(name, device)]));
 }
 
-/** The directory of a trial. */
+/** The directory of a dry run. */
 export interface TrialFacts extends FactsLease {
   /** Keeps the values of a report, also before a rule asks for its device. */
   onEvent(topic: string, value: unknown): void;
 }
 
-/** It has only the given devices. A trial never reads the real directory. */
+/** It has only the given devices. A dry run never reads the real directory. */
 export function createTrialFacts(
   clock: Clock,
   devices: ReadonlyMap<string, TrialDevice> = new Map(),

@@ -15,7 +15,7 @@ export interface TrialServices extends RuleServices {
   readMap(name: string, key: string): unknown;
 }
 
-/** Creates the services of one trial. */
+/** Creates the services of one dry run. */
 export function createTrialServices(
   clock: Clock,
   record: RecordOutput,
@@ -65,7 +65,7 @@ export function createTrialServices(
   };
 }
 
-/** The steps of a program for a trial: filters run, and actions only record. */
+/** The steps of a program for a dry run: filters run, and actions only record. */
 export function withoutEffects(steps: RuleSteps, record: RecordOutput): RuleSteps {
   const replace = (name: string, step: RuleStep): RuleStep => ({
     default: step.default,

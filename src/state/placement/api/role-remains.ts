@@ -28,7 +28,7 @@ export async function searchRoles(
   }
 }
 
-/** The records of a role in the data folder, with the copies. It starts nothing. */
+/** The records of a role in the data folder, with the replicas. It starts nothing. */
 export function* readStoredRecords({ storage }: FeatureHost, role: string): Generator<readonly [string, Uint8Array]> {
   if (storage === undefined) return;
   const { state } = storage;

@@ -2,7 +2,7 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState } from './slot-state.js';
 
 /**
- * Gives background slots their new copy or owner in batches after the nodes have changed. Leases and changes share a channel with
+ * Gives background slots their new follower or owner in batches after the nodes have changed. Leases and changes share a channel with
  * their messages. Behind thousands of them, a node that is short of CPU gets no lease in time and answers no call. No tick looks at the slots that wait.
  */
 export class BackgroundMoves {

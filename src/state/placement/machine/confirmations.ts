@@ -32,7 +32,7 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
   });
 }
 
-/** True if the slot has as many copies of its confirmed changes as it can have. */
+/** True if the slot has as many replicas of its confirmed changes as it can have. */
 export function isComplete(context: RoleContext, ownership: Ownership): boolean {
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
@@ -56,7 +56,7 @@ export function isComing({ isSilent, transfer }: Follower): boolean {
   return !isSilent && transfer === undefined;
 }
 
-/** True if a copy on this node is enough for a confirmation. */
+/** True if a replica on this node is enough for a confirmation. */
 export function isApart({ settings, ranking, self }: RoleContext, node: string): boolean {
   return settings.needsTwoHosts !== true || ranking.areApart(self, node);
 }
@@ -77,12 +77,12 @@ export function isListed({ entry, proposed }: StrictOwnership): boolean {
   return proposed === undefined && entry.listedIn === entry.term.counter;
 }
 
-/** Nobody else can keep a copy, or the role wants none. */
+/** Nobody else can keep a replica, or the role wants none. */
 function isAlone({ settings, ranking, self }: RoleContext, { followers }: Ownership): boolean {
   return settings.copies === 1 || (followers.size === 0 && settings.confirmAlone && !ranking.hasOther(self));
 }
 
-/** One copy must have a change. With three replicas it also waits for a second one, unless that is silent or still being filled. */
+/** One follower must have a change. With three replicas it also waits for a second one, unless that is silent or still being filled. */
 function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;

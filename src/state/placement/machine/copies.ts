@@ -16,7 +16,7 @@ export class Copies {
     this.#transfers = transfers;
   }
 
-  /** A term begins. Nodes that have the same records keep the copy at first, so that no change waits for a transfer. */
+  /** A term begins. Nodes that have the same records keep the replica at first, so that no change waits for a transfer. */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
     for (const [node, history] of ownership.taken) {
@@ -44,7 +44,7 @@ export class Copies {
     if (ownership.quietSince !== this.#context.revision) this.#hurry(ownership);
   }
 
-  /** Chooses who keeps the copy. Returns true if the right nodes have complete copies, and no others. */
+  /** Chooses who keeps the replica. Returns true if the right nodes have complete replicas, and no others. */
   care(slot: SlotState, ownership: Ownership): boolean {
     const { followers } = ownership;
     for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
@@ -57,7 +57,7 @@ export class Copies {
     const areLive = isEnough && answering.every((one) => one.phase === 'live');
     const haveAll = areLive && answering.every((one) => hasAll(ownership, one));
     for (const follower of followers.values()) {
-      // The old copy stays until the new one has all that was confirmed.
+      // The old replica stays until the new one has all that was confirmed.
       follower.isRetiring = areLive && !wanted.includes(follower.node);
       if (!follower.isRetiring || !haveAll || isNeeded(ownership, follower.node)) continue;
       followers.delete(follower.node);
@@ -68,7 +68,7 @@ export class Copies {
     return haveAll && followers.size === answering.length;
   }
 
-  /** Asks a node to keep the copy, or to begin again. */
+  /** Asks a node to keep the replica, or to begin again. */
   follow(slot: SlotState, ownership: Ownership, node: string): Follower {
     const { now } = this.#context;
     const follower: Follower = {
@@ -110,7 +110,7 @@ export class Copies {
     return true;
   }
 
-  /** A copy has everything up to a number. */
+  /** A replica has everything up to a number. */
   onHeld(slot: SlotState, ownership: Ownership, from: string, message: { attempt: number; number: number }): void {
     const follower = ownership.followers.get(from);
     if (follower?.attempt !== message.attempt) return;
@@ -141,7 +141,7 @@ export class Copies {
     if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
-  /** The next owner and the best nodes for the copies, and one more for each that is silent. */
+  /** The next owner and the best nodes for the replicas, and one more for each that is silent. */
   #wanted(slot: SlotState, { followers }: Ownership): readonly string[] {
     const { ranking, settings, self, limits } = this.#context;
     const first = ranking.firstOf(slot.index);

@@ -4,7 +4,7 @@ import { SlotContents } from './slot-contents.js';
 import type { Following, Incoming, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
-/** What a node does as the copy of another one. It keeps what it has until it has all of the new records, because the owner can die during the transfer. */
+/** What a node does as the follower of another one. It keeps what it has until it has all of the new records, because the owner can die during the transfer. */
 export class Followings {
   readonly #context: RoleContext;
 
@@ -12,7 +12,7 @@ export class Followings {
     this.#context = context;
   }
 
-  /** An owner asks this node to keep the copy. The caller has made sure that the term is not too old. */
+  /** An owner asks this node to keep the replica. The caller has made sure that the term is not too old. */
   begin(slot: SlotState, owner: string, { term, attempt }: { readonly term: Term; readonly attempt: number }): void {
     const { effects, now, limits } = this.#context;
     const known = slot.following;
@@ -76,12 +76,12 @@ export class Followings {
     else slot.offerAt = 0;
   }
 
-  /** Tells the owner what this node has. A copy does it rarely, in case the owner has chosen another node and the message was lost. */
+  /** Tells the owner what this node has. A replica does it rarely, in case the owner has chosen another node and the message was lost. */
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
     const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
-    // The long pause of a copy ends when the tables name another owner, which may lack these records.
+    // The long pause of a replica ends when the tables name another owner, which may lack these records.
     if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
     slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });

@@ -10,7 +10,7 @@ interface HandoverQueue {
 }
 
 /**
- * Gives slots to the nodes that should own them: the next owner becomes a complete copy first, then new calls are held back, running ones end, and
+ * Gives slots to the nodes that should own them: the next owner becomes a complete replica first, then new calls are held back, running ones end, and
  * the next owner asks everybody. A slot for which other nodes have unknown records goes the same way, back to this node.
  */
 export class Handovers {

@@ -9,7 +9,7 @@ export interface HistoryEntry {
 
 /**
  * Which changes the records of a slot contain: for each term all of them up to a number. It tells whether a record that is missing was deleted or
- * never seen, so that complete copies need no marks for deleted records. It never changes; each method returns a new one.
+ * never seen, so that complete replicas need no marks for deleted records. It never changes; each method returns a new one.
  */
 export class History {
   /** The oldest term first. */

@@ -2,13 +2,13 @@
 export interface PlacementLimits {
   /** An owner without an answer is asked again after this time. */
   readonly askAgainMs: number;
-  /** The same for a node that has not read that far, and the time after which the copy of a background slot is silent. */
+  /** The same for a node that has not read that far, and the time after which the replica of a background slot is silent. */
   readonly askBehindMs: number;
   /** After a refusal, or when another node should take the slot, a node waits this long before it asks. */
   readonly backOffMs: number;
-  /** A copy that is silent for this time is joined by another one. */
+  /** A replica that is silent for this time is joined by another one. */
   readonly silentMs: number;
-  /** Nodes that an owner asks to keep a copy in place of silent ones. */
+  /** Nodes that an owner asks to keep a replica in place of silent ones. */
   readonly sparesMax: number;
   /** A transfer without progress for this time starts again. */
   readonly restartMs: number;
@@ -18,9 +18,9 @@ export interface PlacementLimits {
   readonly restoreMs: number;
   /** A node is given slots when it has served for this time. */
   readonly settledMs: number;
-  /** Nodes that hold records without being owner or copy offer them this often. */
+  /** Nodes that hold records without being owner or follower offer them this often. */
   readonly offerMs: number;
-  /** A copy tells its owner this often what it has. */
+  /** A follower tells its owner this often what it has. */
   readonly copyOfferMs: number;
   /** A handover that takes longer is given up; the owner goes on. */
   readonly handoverMs: number;
@@ -30,9 +30,9 @@ export interface PlacementLimits {
   readonly emptyHandoversMax: number;
   /** Open questions of a node for background slots. The answers set the rate, so no queue grows on a node that is short of CPU. */
   readonly backgroundQuestionsMax: number;
-  /** Background slots of an owner that get a new copy or owner at the same time, for the same reason. */
+  /** Background slots of an owner that get a new follower or owner at the same time, for the same reason. */
   readonly backgroundMovesMax: number;
-  /** Slots that get new copies in one tick, besides those with waiting changes. */
+  /** Slots that get new replicas in one tick, besides those with waiting changes. */
   readonly startsMax: number;
   /** After this time a slot that began without its records counts as whole. */
   readonly partialMs: number;

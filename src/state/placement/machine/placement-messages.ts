@@ -24,9 +24,9 @@ export type SlotMessage =
   | { readonly kind: 'want'; readonly slot: number }
   /** Send me all that you have. */
   | { readonly kind: 'collect'; readonly slot: number; readonly attempt: number }
-  /** Keep the copy. */
+  /** Keep the replica. */
   | { readonly kind: 'follow'; readonly slot: number; readonly term: Term; readonly attempt: number }
-  /** This is what I have. Attempt 0: and I am neither owner nor copy. */
+  /** This is what I have. Attempt 0: and I am neither owner nor follower. */
   | { readonly kind: 'holding'; readonly slot: number; readonly attempt: number; readonly history: History }
   | RecordsMessage
   /** The next changes of the owner, from number `from` on. */

@@ -6,9 +6,9 @@ export interface Candidate {
   readonly name: string;
   readonly host: string;
   readonly zone?: string | undefined;
-  /** False while it has just joined: then it keeps copies if nobody else can, and owns slots if no other node is settled. */
+  /** False while it has just joined: then it keeps replicas if nobody else can, and owns slots if no other node is settled. */
   readonly isSettled: boolean;
-  /** It keeps copies, and owns no slot. */
+  /** It keeps replicas, and owns no slot. */
   readonly isCopyOnly?: boolean;
 }
 
@@ -22,7 +22,7 @@ export class Ranking {
   readonly #hasOwner: boolean;
   readonly #orders = new Map<number, readonly Candidate[]>();
   readonly #firsts: (string | undefined)[] = [];
-  /** Few nodes have few orders, so thousands of slots share them, and the copies that follow from them. */
+  /** Few nodes have few orders, so thousands of slots share them, and the replicas that follow from them. */
   readonly #sharedOrders = new Map<string, readonly Candidate[]>();
   readonly #copies = new Map<readonly Candidate[], { readonly owner: string; readonly nodes: readonly Candidate[] }>();
 
@@ -116,7 +116,7 @@ export class Ranking {
     return host !== this.#find(right)?.host || this.#candidates.every((one) => one.host === host);
   }
 
-  /** Nodes that can keep a copy beside `owner`, the best one first: one of each other zone, then of each other host, then the rest of these hosts, then its own host. */
+  /** Nodes that can keep a replica beside `owner`, the best one first: one of each other zone, then of each other host, then the rest of these hosts, then its own host. */
   copiesOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const known = this.#copies.get(order);

@@ -4,7 +4,7 @@ interface ReplicaLease {
   /** The last question that the node answered, and when it was sent. */
   question: number;
   heldFrom: number;
-  /** All copies on that node were begun after this time, or the node has seen this one from their beginning until then. */
+  /** All replicas on that node were begun after this time, or the node has seen this one from their beginning until then. */
   trustedAt: number;
   /** Questions that a rest has left out since the last answer. */
   skipped: number;
@@ -51,7 +51,7 @@ export class ReplicaLeases {
   }
 
   /**
-   * An answer came from a node that has seen this one for `seenMs`. `broken`: it may have let another node take the slots, so its copies MUST begin
+   * An answer came from a node that has seen this one for `seenMs`. `broken`: it may have let another node take the slots, so its replicas MUST begin
    * again. `back`: the lease had lapsed.
    */
   granted(

@@ -6,7 +6,7 @@ import type { SlotClaim } from './strict-ledger.js';
 
 /**
  * In a strict role, writes to the registry which nodes have every confirmed change. A failure shortens the list, but never below two nodes.
- * A copy that began again is listed again, because it may have forgotten a promise. `written` gets false if another node may have taken the slot.
+ * A replica that began again is listed again, because it may have forgotten a promise. `written` gets false if another node may have taken the slot.
  * Returns true if the list needs no change.
  */
 export function listReplicas(
@@ -25,7 +25,7 @@ export function listReplicas(
   if (copies.length > 0 && isSame(strict, copies)) return true;
   const replicas = [context.self, ...copies.map(({ node }) => node)];
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
-  // Without a copy the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
+  // Without a follower the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
   const claim: SlotClaim =
     copies.length === 0
       ? { ...entry, isLeased: false }
@@ -49,7 +49,7 @@ export function listReplicas(
   return false;
 }
 
-/** The copies for the list; `undefined` if a missing one is only a message away. */
+/** The replicas for the list; `undefined` if a missing one is only a message away. */
 function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, settings, trailing } = context;
   const answering = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
@@ -62,7 +62,7 @@ function chooseCopies(context: RoleContext, ownership: Ownership): readonly Foll
   return isSafe ? copies : [];
 }
 
-/** An owner that is partitioned may still reach the registry. Where changes must go on, it keeps the slot only to fill a new copy. */
+/** An owner that is partitioned may still reach the registry. Where changes must go on, it keeps the slot only to fill a new replica. */
 function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: Ownership): boolean {
   if (settings.needsTwoHosts !== true) return true;
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));

@@ -88,7 +88,7 @@ export class RoleContext {
   readonly outsidersAhead: Set<string> = new Set();
   /** This node leaves its slots to the others until its disk works again. */
   isStandingBy = false;
-  /** A degraded node that no other node can replace. It gets all changes, but it is listed and awaited only if the other copy fails. */
+  /** A degraded node that no other node can replace. It gets all changes, but it is listed and awaited only if the other replica fails. */
   trailing: string | undefined;
   /** Another node of the role differs in `strict`, and one of the two is about to change. */
   isMixed = false;
@@ -228,7 +228,7 @@ export interface RoleSettings {
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
   readonly needsTwoHosts?: boolean;
-  /** This node keeps copies for the others, and owns no slot. */
+  /** This node keeps replicas for the others, and owns no slot. */
   readonly isCopyOnly?: boolean;
   readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;

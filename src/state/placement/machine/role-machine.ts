@@ -19,7 +19,7 @@ import { compareTerms, type Term } from './term.js';
 import { Transfers } from './transfers.js';
 
 /**
- * The state machine of one role on one node: which slots it owns, who keeps their copies, and where they should be. It reads no clock and sends nothing by
+ * The state machine of one role on one node: which slots it owns, who keeps their replicas, and where they should be. It reads no clock and sends nothing by
  * itself. The driver calls `tick` regularly and passes in what happens.
  */
 export class RoleMachine {
@@ -70,7 +70,7 @@ export class RoleMachine {
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;
-    // This tick also ranks the nodes for every slot, so it begins fewer copies.
+    // This tick also ranks the nodes for every slot, so it begins fewer replicas.
     this.tick(now, context.limits.startsMax / 5);
   }
 
@@ -80,7 +80,7 @@ export class RoleMachine {
     this.context.revision += 1;
   }
 
-  /** Names the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their copies, and no slot has fewer replicas meanwhile. */
+  /** Names the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their replicas, and no slot has fewer meanwhile. */
   avoid(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
     const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
@@ -108,7 +108,7 @@ export class RoleMachine {
     this.#turns.tick();
     const slots = this.#takeDue();
     const urgent = this.#queueBackground(slots);
-    // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
+    // After a node has joined, thousands of slots need new replicas. Calls would wait if all of them began in one tick.
     // A node that leaves has no time for that.
     if (context.ranking.has(context.self)) this.#careInTurns(urgent, copiesMax);
     else this.#careFilledFirst(urgent);
@@ -207,7 +207,7 @@ export class RoleMachine {
   }
 
   /**
-   * Changes records of an owned slot; the values are copied. `done` gets the number of copies when that is confirmed, or `undefined` if the slot is
+   * Changes records of an owned slot; the values are copied. `done` gets the number of replicas when that is confirmed, or `undefined` if the slot is
    * lost before.
    */
   write(index: number, changes: readonly KeyChange[], done: WaitingChange['done'], now: MonotonicMs): void {
@@ -271,7 +271,7 @@ export class RoleMachine {
       this.#copies.onHeld(slot, ownership, from, message);
       if (ownership.quietSince !== this.context.revision) this.#care(slot);
     } else if (message.kind === 'holding') {
-      // Copies say regularly what they hold. That must not keep a node awake.
+      // Replicas say regularly what they hold. That must not keep a node awake.
       if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
       this.#handovers.renew(slot, ownership);
     } else {

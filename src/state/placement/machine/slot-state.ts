@@ -18,7 +18,7 @@ export class SlotState {
   question: Question | undefined;
   /** Set while this node owns the slot. */
   ownership: Ownership | undefined;
-  /** Set while this node keeps the copy, or gets it. */
+  /** Set while this node keeps the replica, or gets it. */
   following: Following | undefined;
   /** Changes of the last term of this node that nobody has confirmed yet. They are confirmed in its next term. */
   carried: WaitingChange[] = [];
@@ -165,9 +165,9 @@ export class Followers {
 /** What the owner of a strict slot has written to the registry. */
 export interface StrictOwnership {
   entry: LedgerEntry;
-  /** The copies that this owner has listed. One that was replaced or removed since then holds no further change. */
+  /** The replicas that this owner has listed. One that was replaced or removed since then holds no further change. */
   listed: readonly Follower[];
-  /** Set while a claim is on its way to the registry: the copies that it lists. */
+  /** Set while a claim is on its way to the registry: the replicas that it lists. */
   proposed: readonly Follower[] | undefined;
 }
 
@@ -191,7 +191,7 @@ export interface WaitingChange {
   readonly done: (copies: number | undefined) => void;
 }
 
-/** A node that keeps the copy of an owned slot. */
+/** A node that keeps the replica of an owned slot. */
 export interface Follower {
   readonly node: string;
   readonly attempt: number;
@@ -201,7 +201,7 @@ export interface Follower {
   held: number;
   /** Since when it owes an answer; `undefined` if it owes none. Whole milliseconds need no allocation for each change. */
   owesSince: number | undefined;
-  /** It answers too late, so another node keeps a copy too. */
+  /** It answers too late, so another node keeps a replica too. */
   isSilent: boolean;
   /** Another node replaces it. What it holds confirms nothing more. */
   isRetiring: boolean;
@@ -217,12 +217,12 @@ export interface Handover {
   isDrained: boolean;
 }
 
-/** A node keeps the copy for an owner. */
+/** A node keeps the replica for an owner. */
 export interface Following {
   readonly owner: string;
   readonly term: Term;
   readonly attempt: number;
-  /** The records on their way. They replace the old ones at once, so that a copy is always complete. */
+  /** The records on their way. They replace the old ones at once, so that a replica is always complete. */
   incoming: Incoming | undefined;
   isLive: boolean;
 }

@@ -204,7 +204,7 @@ export class Takeovers {
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
       slot.offerAt = now + limits.askAgainMs;
-      // If the old owner is still there, it must learn that it has no copy any more.
+      // If the old owner is still there, it must learn that it has no follower any more.
       if (following !== undefined) effects.send(following.owner, { kind: 'refused', slot: index, term });
     }
     effects.send(from, { kind: 'promise', slot: index, term, history: slot.contents.history });

@@ -6,7 +6,7 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState, TransferOrder } from './slot-state.js';
 import type { StepBudget } from './step-budget.js';
 
-/** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no copy. `move`: all others. */
+/** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no follower. `move`: all others. */
 export type Urgency = (typeof urgencies)[number];
 
 const urgencies = ['awaited', 'repair', 'move'] as const;

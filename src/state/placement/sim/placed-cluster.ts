@@ -132,7 +132,7 @@ export class PlacedCluster {
     this.checker.isSplit = !this.kind.isStrict;
   }
 
-  /** Waits until all nodes know each other, and each slot has its owner and its copies. Then the next failure may come. */
+  /** Waits until all nodes know each other, and each slot has its owner and its followers. Then the next failure may come. */
   async calm(): Promise<void> {
     // After a partition the last records are offered within a second.
     const calmMs = this.checker.isSplit ? 1500 : 200;
@@ -148,7 +148,7 @@ export class PlacedCluster {
     if (this.kind.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
   }
 
-  /** Waits until each slot has an owner and complete copies, whatever the nodes have defined. */
+  /** Waits until each slot has an owner and complete followers, whatever the nodes have defined. */
   async copied(): Promise<void> {
     const isCopied = (): boolean => {
       const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());

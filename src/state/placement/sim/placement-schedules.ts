@@ -7,7 +7,7 @@ export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Pr
 
 /** Each schedule aims at rules of `docs/internals/placement.md`. */
 export const schedules: Readonly<Record<string, Schedule>> = {
-  /** An answer must show only what the copy has. The node may be back before it is missed. */
+  /** An answer must show only what the follower has. The node may be back before it is missed. */
   async kill(cluster, clients) {
     const { faults } = cluster.sim.network;
     const name = cluster.pick();
@@ -118,7 +118,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     faults.heal();
   },
 
-  /** Pieces of old transfers arrive late, while other nodes are asked to keep the copy. */
+  /** Pieces of old transfers arrive late, while other nodes are asked to keep the replica. */
   async slowNode(cluster, clients) {
     const { faults } = cluster.sim.network;
     const name = cluster.pick();
@@ -208,7 +208,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
       if (index === crashAt) cluster.kill(name, 'reset');
       else await cluster.stop(name);
       await cluster.start(name);
-      // The crash comes when the copies are complete again, and no node leaves before they are.
+      // The crash comes when the replicas are complete again, and no node leaves before they are.
       if (index === crashAt || index + 1 === crashAt) await cluster.copied();
       else await cluster.pass(7000);
     }

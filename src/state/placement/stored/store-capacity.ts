@@ -13,7 +13,7 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
   return size !== undefined && size.bytes > factor * size.bytesMax;
 }
 
-/** A node with a full store that keeps a copy of an owned slot. */
+/** A node with a full store that keeps a replica of an owned slot. */
 export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
     if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;

@@ -8,7 +8,7 @@ const undialed: Omit<Concern, 'subject'> = {
   remedy: 'Check DNS and the firewall, and stop no other voter. If it has just moved, wait until DNS has its address.',
 };
 
-/** One concern for each voter that does not answer at its address. `drain` looks for their subjects. */
+/** One warning for each voter that does not answer at its address. `drain` looks for their subjects. */
 export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string) => Reach): readonly Concern[] {
   const answering = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
   const majority = Math.floor(voters.length / 2) + 1;

@@ -3,7 +3,7 @@ import { concernsWire } from '../../../host/concerns-wire.js';
 import { resourceService } from '../api/resource-changes.js';
 import { concernsToLines } from './resource-lines.js';
 
-/** Without a registry no node reports. The one that was asked can still name its concerns, but not through a console. */
+/** Without a registry no node reports. The one that was asked can still name its warnings, but not through a console. */
 export async function hintAtConcerns(work: GuestWork): Promise<void> {
   if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;
   const { name } = work.guest.host;

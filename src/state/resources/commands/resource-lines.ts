@@ -64,7 +64,7 @@ export function reportToLines(report: NodeReport): readonly string[] {
   return [`${node}: ${head}`, ...details, ...concernsToLines(concerns)];
 }
 
-/** Each concern with its remedy, indented. */
+/** Each warning with its remedy, indented. */
 export function concernsToLines(concerns: readonly Concern[]): readonly string[] {
   return concerns.flatMap(({ kind, subject, message, remedy }) => [
     `  ${subject} ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`,

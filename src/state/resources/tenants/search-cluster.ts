@@ -13,7 +13,7 @@ export const tenantNodesPath = '/scalebus/tenant-nodes';
 export interface ClusterFindings {
   /** By tenant, and then by sort. A tenant without things is left out. */
   readonly counts: ReadonlyMap<string, Readonly<Record<string, number>>>;
-  /** The bytes that each tenant stores, without copies. */
+  /** The bytes that each tenant stores, without replicas. */
   readonly sizes: ReadonlyMap<string, number>;
   /** Those of the nodes that have answered. They usually pass within seconds. */
   readonly doubts: readonly string[];

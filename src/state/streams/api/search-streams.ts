@@ -8,7 +8,7 @@ import { strictStreamsPath } from './strict-replicas.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
-/** Reports the streams that belong to tenants, also those whose nodes are away. Consumers and copies go with their stream. */
+/** Reports the streams that belong to tenants, also those whose nodes are away. Consumers and replicas go with their stream. */
 export async function searchStreams(
   host: FeatureHost,
   search: TenantSearch,

@@ -31,8 +31,8 @@ const texts: Readonly<Record<IndexKind, { readonly name: string; readonly effect
 };
 
 /**
- * The heap that the indexes of all streams and copies of a node share. When it is full, the largest index forgets its oldest entries. A refusal
- * would not do: a copy and a stream that opens cannot refuse their records, and one flood would lock out all later topics.
+ * The heap that the indexes of all leaders and followers of a node share. When it is full, the largest index forgets its oldest entries. A refusal
+ * would not do: a follower and a stream that opens cannot refuse their records, and one flood would lock out all later topics.
  */
 export class IndexCapacity {
   readonly #parts: CapacityParts;

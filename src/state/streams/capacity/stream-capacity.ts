@@ -84,7 +84,7 @@ export class StreamCapacity {
   }
 }
 
-/** A copy weighs as much as its leader, which it may become. */
+/** A follower weighs as much as its leader, which it may become. */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
   // The patterns of sources are not expanded.

@@ -352,7 +352,7 @@ export class ConsumerCoordinator {
       await this.#store();
       this.#endPause?.();
     } catch {
-      // The concern of the pause names the cause.
+      // The warning of the pause names the cause.
       alarm.set(this.#now() + retryMs);
     }
   }
@@ -402,7 +402,7 @@ export class ConsumerCoordinator {
     try {
       await this.#store();
     } catch {
-      // The concern of the pause names the cause. These attempts are counted in memory, so they are made.
+      // The warning of the pause names the cause. These attempts are counted in memory, so they are made.
     }
     this.#isHolding = false;
     for (const { records } of this.#members.values()) {

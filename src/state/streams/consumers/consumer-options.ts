@@ -91,7 +91,7 @@ export function hasSameOptions(known: ConsumerSettings, given: ConsumerSettings)
   return known.deadLetter === given.deadLetter && textOf(toRules(known)) === textOf(toRules(given));
 }
 
-/** How a concern names a consumer. */
+/** How a warning names a consumer. */
 export function consumerSubject(stream: string, consumer: string): string {
   return `consumer ${consumer} of stream ${stream}`;
 }

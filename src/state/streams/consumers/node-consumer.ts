@@ -134,7 +134,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
       event: (event, attempt) => this.#add(new ConsumedEvent(event, attempt, settler)),
       ended: (error) => {
         this.#error = error;
-        // A loop that throws does not call `return`, so nothing else would end the concern.
+        // A loop that throws does not call `return`, so nothing else would end the warning.
         this.#session.stop();
         running?.all.delete(this);
         this.#waiting?.reject(error);

@@ -1,4 +1,4 @@
-/** A time in which one leader wrote a stream, with the same copies. A record is known by the id of its term and its sequence. */
+/** A time in which one leader wrote a stream, with the same followers. A record is known by the id of its term and its sequence. */
 export interface Term {
   /** Random, 32 hexadecimal digits: both halves of a partition may use the same number. */
   readonly id: string;
@@ -17,7 +17,7 @@ export interface Term {
 
 /** What one node has of a stream. */
 export interface TermHistory {
-  /** The oldest first. A copy that is catching up knows terms that it has not reached. */
+  /** The oldest first. A replica that is catching up knows terms that it has not reached. */
   readonly terms: readonly Term[];
   /** The sequence after its last record. */
   readonly next: number;
@@ -28,7 +28,7 @@ export function copiesOfTerm(term: Term | undefined): readonly string[] {
   return term?.copy === undefined ? [] : [term.copy, ...(term.others ?? [])];
 }
 
-/** The leader and the copies of a term. */
+/** The leader and the followers of a term. */
 export function replicasOfTerm(term: Term): readonly string[] {
   return [term.home, ...copiesOfTerm(term)];
 }
@@ -72,7 +72,7 @@ export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolea
 }
 
 /**
- * True if the disk of a leader has lost records, or may have. It is sure when the leader went on without a term or records of its own, which its copy
+ * True if the disk of a leader has lost records, or may have. It is sure when the leader went on without a term or records of its own, which its follower
  * got only after the leader had stored them.
  */
 export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean {
@@ -80,7 +80,7 @@ export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean 
   const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
   if (leader.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
   if (last === undefined || !copiesOfTerm(last).includes(own.node)) return false;
-  // The other copy of a term may take over before it has learned of that term.
+  // The other replica of a term may take over before it has learned of that term.
   if (!leader.terms.some(({ id }) => id === last.id)) {
     return last.others === undefined || leader.terms.find(isNew)?.home === last.home;
   }

@@ -31,7 +31,7 @@ export class ClosedStreams {
   readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
-  /** Removed streams without copies that may still have files, with the id of their log. */
+  /** Removed unreplicated streams that may still have files, with the id of their log. */
   readonly #removals: StateTable;
   /** The first try of each deletion. These promises never reject. */
   readonly #running = new Map<string, Promise<unknown>>();
@@ -44,7 +44,7 @@ export class ClosedStreams {
     this.#removals = parts.store.table('stream removals');
   }
 
-  /** Replaces all rows of a stream without copies by a note of its removal. If the disk refuses, they stay until the files are gone, so that no new stream gets those. */
+  /** Replaces all rows of an unreplicated stream by a note of its removal. If the disk refuses, they stay until the files are gone, so that no new stream gets those. */
   noteRemoval(name: string, logId: string): void {
     const { store, logger } = this.#parts;
     try {

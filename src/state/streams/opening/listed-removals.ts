@@ -3,7 +3,7 @@ import type { Sinks } from '../../sinks/api.js';
 import { PatientTable } from '../patient-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
-/** The removed streams without copies that the registry may still list as sinks. With these notes, their leader deletes the entries also after a crash. */
+/** The removed unreplicated streams that the registry may still list as sinks. With these notes, their leader deletes the entries also after a crash. */
 export class ListedRemovals {
   readonly #sinks: Sinks | undefined;
   /** By the name of the stream: the id of its log. */

@@ -7,7 +7,7 @@ type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 
 /** The streams whose records are here, while a damaged state store has lost their rows. Other nodes must not take them for removed. */
 export class LostDefinitions {
   readonly #parts: LostDefinitionsParts;
-  /** What clears the concern of each. */
+  /** What clears the warning of each. */
   readonly #streams = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
 

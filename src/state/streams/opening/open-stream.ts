@@ -12,7 +12,7 @@ export interface Opening {
   readonly isStopped: () => boolean;
 }
 
-/** Starts a stream without copies. If that fails, nothing of it runs, and its log is closed for the next try. */
+/** Starts an unreplicated stream. If that fails, nothing of it runs, and its log is closed for the next try. */
 export async function openStream(
   leader: StreamLeader,
   parts: LocalStreamsParts,

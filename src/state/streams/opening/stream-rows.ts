@@ -3,13 +3,13 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 
-/** The table with a `StoredStream` for each stream without copies. */
+/** The table with a `StoredStream` for each unreplicated stream. */
 export const streamsTable = 'streams';
 
 /** The table with a `HeldRow` for each replicated stream; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
 
-/** What is stored of a stream without copies that lives here. */
+/** What is stored of an unreplicated stream that lives here. */
 export interface StoredStream {
   readonly definition: StreamDefinition;
   readonly createdMs: number;

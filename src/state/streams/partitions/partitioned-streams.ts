@@ -43,7 +43,7 @@ const repairMs = 10_000;
 export class PartitionedStreams {
   readonly #parts: PartitionParts;
   readonly #single: SingleStreams;
-  /** What clears the concern of each stream whose repair has failed. */
+  /** What clears the warning of each stream whose repair has failed. */
   readonly #concerns = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;

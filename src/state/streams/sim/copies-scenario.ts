@@ -51,7 +51,7 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
-/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its copy is away. So only plans with `losses` have it. */
+/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its follower is away. So only plans with `losses` have it. */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
@@ -248,7 +248,7 @@ class CopiesRun {
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
 
-  /** One replica has a wrong bit, and the other one is away until a third node has a copy. */
+  /** One replica has a wrong bit, and the other one is away until a third node has a replica. */
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
     const { home: leader, copy = leader } = await cluster.settle(this.#info());

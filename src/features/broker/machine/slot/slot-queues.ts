@@ -136,7 +136,7 @@ export class SlotQueues implements SessionObserver {
     session.attach(
       {
         receiveMax,
-        // Each step through a long queue waits for the copy and the disk, so larger steps are faster.
+        // Each step through a long queue waits for the followers and the disk, so larger steps are faster.
         aheadMax: Math.min(3 * receiveMax, 192),
         isFull: false,
         publish: (delivery, dup) => send(delivery, dup, delivery.stored?.bytes),

@@ -13,7 +13,7 @@ interface Row extends SavedPart {
   readonly earlier?: readonly SavedPart[];
 }
 
-/** The last values that this node could not bring to their records before it stopped. They wait in its data folder for its next start. */
+/** The latest values that this node could not bring to their records before it stopped. They wait in its data folder for its next start. */
 export class SavedValues {
   readonly #context: DirectoryContext;
   readonly #store: StateStore;
