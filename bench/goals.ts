@@ -105,7 +105,7 @@ export const goals: readonly Goal[] = [
   },
   ...['write, synced', 'write, no sync', 'read'].map((name) => ({
     bench: 'copies',
-    text: `stream with three copies, ${name}: rate, of JetStream`,
+    text: `stream with three replicas, ${name}: rate, of JetStream`,
     ...beside(name, 'jetstream'),
     atLeast: 2,
   })),

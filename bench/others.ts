@@ -54,7 +54,8 @@ export const others: readonly Other[] = [
     : []),
   {
     name: 'plant',
-    summary: 'the whole job: paced reports through broker, model, alarm rule and stream, on one node and on three',
+    summary:
+      'the whole job: reports at a fixed rate through broker, model, alarm rule and stream, on one node and on three',
     smoke: true,
     ownArguments: false,
     run: async (options) => ((await (options.soak === undefined ? runPlantBench : runSoak)(options)).isFailed ? 1 : 0),
@@ -142,7 +143,7 @@ export const others: readonly Other[] = [
   {
     name: 'faults',
     summary:
-      'time without a success while real nodes are stopped, killed, paused, cut off, slow or added; needs Linux and root',
+      'time without a success while real nodes are stopped, killed, paused, partitioned, slow or added; needs Linux and root',
     smoke: false,
     ownArguments: false,
     run: () => runNode(['--import', './scripts/typescript.js', 'test/faults/measure.ts']),

@@ -24,7 +24,7 @@ const lists = {
   'list of devices, a state without a match': [`${table}&state=silent`, '"devices":[]'],
 } as const;
 
-/** These come last, because wanted values make each list and each write of a record cost more. */
+/** These come last, because desired values make each list and each write of a record cost more. */
 const wantedLists = {
   'list of devices, a wanted state of 10 devices': [`${table}&wanted=pending`, '"site":"site-7-a"'],
   'list of devices, a wanted state of nearly all': [`${table}&wanted=in-sync`, '"volts":230'],

@@ -42,11 +42,11 @@ async function startNodes({ crew, folder }: Place): Promise<OpenStream> {
   const voters = ports.map((port) => `127.0.0.1:${port}`);
   const add = async (options: NodeSetup): Promise<Agent> =>
     (await crew.add({ name: `node ${options.port}`, module: 'bench/copies/nodes.ts', role: 'node', options })).agent;
-  const holders = await Promise.all(ports.map((port) => add({ port, voters, data: join(folder, String(port)) })));
+  const servers = await Promise.all(ports.map((port) => add({ port, voters, data: join(folder, String(port)) })));
   const client = await add({ port: await freePort(), voters });
-  const agents = [...holders, client];
+  const agents = [...servers, client];
   return async (name) => {
-    await holders[0]?.ask('define', name);
+    await servers[0]?.ask('define', name);
     return {
       pids: agents.map(({ pid }) => pid),
       agents,

@@ -6,7 +6,7 @@ import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
 import { inFlight, recordBytes, type Work } from './client.js';
 
-/** A node without a data folder holds no copy. */
+/** A node without a data folder holds no replica. */
 export interface NodeSetup {
   readonly port: number;
   readonly voters: readonly string[];
@@ -40,7 +40,7 @@ async function define(node: Scalebus.ClusterNode, name: string): Promise<void> {
   // A strict stream always syncs.
   const keeping = name === 'synced' ? { strict: true } : { sync: 'never' as const };
   const stream = await node.streams.define(name, { copies: 3, ...keeping });
-  await until('both copies', async () => (await stream.info()).copyNodes?.length === 2, 50_000);
+  await until('both followers', async () => (await stream.info()).copyNodes?.length === 2, 50_000);
 }
 
 async function measure(work: () => Promise<number>): Promise<Work> {

@@ -1,4 +1,4 @@
-/** A stream with three copies, which a fourth process writes and reads over the network. */
+/** A stream with three replicas, which a fourth process writes and reads over the network. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,8 @@ export const warmSeconds: Readonly<Record<string, number>> = { scalebus: 5, kafk
 /** The bench `copies`. */
 export const copiesBench: Bench = {
   name: 'copies',
-  summary: 'records of 100 B to a stream with three copies and back, from a fourth process, beside JetStream and Kafka',
+  summary:
+    'records of 100 B to a stream with three replicas and back, from a fourth process, beside JetStream and Kafka',
   cases: all.length,
   async run(run) {
     const cases = run.options.smoke ? all.slice(0, 2) : all.filter(({ name }) => run.isChosen(name));

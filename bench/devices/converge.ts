@@ -6,7 +6,7 @@ import { SimDevice, SimFleet } from '../../src/features/devices/sim/sim-fleet.js
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-/** What it took to bring all devices of one label to a wanted value. Times are simulated. */
+/** What it took to bring all devices of one label to a desired value. Times are simulated. */
 export interface Convergence {
   readonly inSync: number;
   readonly convergedMs: number;

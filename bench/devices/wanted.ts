@@ -1,4 +1,4 @@
-/** `npm run bench -- wanted-state [COUNT]`: one label brings the devices of three simulated nodes to a wanted value. */
+/** `npm run bench -- wanted-state [COUNT]`: one label brings the devices of three simulated nodes to a desired value. */
 import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';

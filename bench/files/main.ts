@@ -40,7 +40,7 @@ async function measure(mebibytes: number): Promise<void> {
     const name = `${mebibytes} MiB`;
     const value = Math.max(leaderMoreMB, readerMoreMB, thirdMoreMB);
     const goals = [{ name, metric: 'moreMB', value, atMost: moreMegabytesMax }];
-    const rows = [{ name, putS, getS, httpS, homeMoreMB: leaderMoreMB, readerMoreMB, thirdMoreMB, moreMB: value }];
+    const rows = [{ name, putS, getS, httpS, leaderMoreMB, readerMoreMB, thirdMoreMB, moreMB: value }];
     const text =
       `${name}: put ${putS} s, get after the loss of its leader ${getS} s, HTTP ${httpS} s; the peak of the resident memory grew by ` +
       `${leaderMoreMB} MB (uploader and leader), ${readerMoreMB} MB (reader) and ${thirdMoreMB} MB; the goal is ${moreMegabytesMax} MB`;

@@ -38,7 +38,7 @@ const headlines: readonly Headline[] = [
   },
   {
     ...plant,
-    text: 'the same with three copies on three nodes; mosquitto stores nothing',
+    text: 'the same with three replicas on three nodes; mosquitto stores nothing',
     ours: 'scalebus-three-nodes',
     needs: ['mosquitto'],
   },
@@ -54,7 +54,7 @@ const headlines: readonly Headline[] = [
     ...rate,
     bench: 'copies',
     case: 'write, synced',
-    text: 'synced records to a stream with three copies; JetStream waits for two disks, the others for three',
+    text: 'synced records to a stream with three replicas; JetStream waits for two disks, the others for three',
     needs: ['jetstream', 'kafka'],
   },
   { ...rate, bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', needs: ['rsocket-java', 'nats-go'] },

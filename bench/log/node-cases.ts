@@ -66,7 +66,7 @@ const cases: readonly NodeCase[] = [
     },
   },
   {
-    name: 'stream iot, append, 2 copies',
+    name: 'stream iot, append, 2 replicas',
     payload: 'iot',
     concurrency: 8192,
     goals: {},

@@ -7,7 +7,7 @@ export interface BrokerState {
   readonly port: number;
   readonly cpuUs: number;
   readonly rssBytes: number;
-  /** It owns slots, and each of them is in its place and has a copy. */
+  /** It owns slots, and each of them is in its place and has a follower. */
   readonly isCalm: boolean;
 }
 

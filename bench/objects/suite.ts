@@ -29,7 +29,7 @@ const cases: readonly ObjectCase[] = [
     goals: { 'of a plain call': { atLeast: 0.8 } },
   },
   {
-    name: 'change, confirmed by the copy',
+    name: 'change, confirmed by the follower',
     payload: undefined,
     concurrency: load.concurrency,
     once: change,
@@ -100,7 +100,7 @@ async function change(nodes: Nodes, run: Run): Promise<Round> {
   return round;
 }
 
-/** Two nodes have 150,000 objects. A third one gets two thirds of them, as owner or as copy. Each of the two sends half, within its own limit. */
+/** Two nodes have 150,000 objects. A third one gets two thirds of them, as owner or as follower. Each of the two sends half, within its own limit. */
 async function moveToThird(nodes: Nodes): Promise<Round> {
   const [caller, joiner, ...old] = [
     await nodes.add('caller'),
@@ -132,7 +132,7 @@ async function moveToThird(nodes: Nodes): Promise<Round> {
 }
 
 /**
- * A second node joins the only owner. It gets every object as a copy at once, and half of them as the owner when it has served for five
+ * A second node joins the only owner. It gets every object as a follower at once, and half of them as the owner when it has served for five
  * seconds. The time is the sum of these two steps, without the wait between them.
  */
 async function moveToSecond(nodes: Nodes): Promise<Round> {
@@ -157,9 +157,9 @@ async function moveToSecond(nodes: Nodes): Promise<Round> {
   const waitMs = Math.max(copying.p99us, handing.p99us) / 1000;
   return {
     figures: {
-      'p99 ms of the copy': copying.p99us / 1000,
+      'p99 ms of the transfer': copying.p99us / 1000,
       'p99 ms of the handover': handing.p99us / 1000,
-      'copy ms': copyMs,
+      'transfer ms': copyMs,
       'handover ms': handOverMs,
       'of the throttle': (copyMs + handOverMs) / throttleMs,
       'wait p99 ms': waitMs,

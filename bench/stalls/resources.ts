@@ -32,7 +32,7 @@ export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
   };
   await rig.measure('the same with a template of 4,000 expressions', run('template', template(rig.count(4000))));
   // A smoke run needs this size too, because a smaller rule fits.
-  await rig.measure('refuse a rule that the heap has no room for', async () => {
+  await rig.measure('refuse a rule that does not fit into the heap', async () => {
     assert.match(await askApi(node, 'resources/apply', { text: template(30_000) }, 400), /of the heap/);
   });
 }

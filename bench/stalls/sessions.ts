@@ -22,7 +22,7 @@ export async function sessions(rig: Rig, node: MeasuredNode): Promise<void> {
   await rig.measure('list the clients', () => askApi(node, 'clients'));
   const other = await rig.startNode(node.find('address'));
   let connectOther = connect;
-  await rig.measure('copy to a second node', async () => (connectOther = await startBroker(other)));
+  await rig.measure('replicate to a second node', async () => (connectOther = await startBroker(other)));
   await rig.measure('take over from there', () => resume(connectOther));
   await client.endAsync();
   await rig.measure('the first broker stops', () => node.ask('stop broker'));
@@ -69,7 +69,7 @@ export async function slots(rig: Rig, node: MeasuredNode): Promise<void> {
   await client.endAsync();
   const other = await rig.startNode(node.find('address'));
   let connectOther = connect;
-  await rig.measure('copy the slot to a second node', async () => {
+  await rig.measure('replicate the slot to a second node', async () => {
     connectOther = await startBroker(other, 'start broker with one slot');
     await (await connectOther()).endAsync();
   });

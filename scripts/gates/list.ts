@@ -117,7 +117,7 @@ function historyOnCurrentPostgres(): Gate {
   return { name: 'postgres-current', command, needs: 'loopback', limitSeconds: 900, counts: true };
 }
 
-/** Four nodes with three copies that get half a core do not recover in time. */
+/** Four nodes with three replicas that get half a core do not recover in time. */
 function faultTrial(cluster: string, fault: string): Gate {
   const gate = wholeSet('faults', cluster === 'copies' ? 'all cores' : 'core');
   const name = `faults/${cluster}/${fault}`;
