@@ -7,7 +7,7 @@ import type { Registry } from '../../state/registry/api.js';
 import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../state/registry/api/registry-checks.js';
 import type { FileInfo } from './api.js';
-import { findRoomFault, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
+import { findQuotaFault, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
 
 /** A complete file in the catalog. */
 export interface StoredFile extends FileInfo, Occupant {
@@ -157,7 +157,7 @@ export class Catalog {
   }
 
   #findFault({ files, pending }: Listing, upload: Pending): ClusterError | undefined {
-    return findRoomFault([...files, ...pending], upload, this.#quotasOf(upload.name));
+    return findQuotaFault([...files, ...pending], upload, this.#quotasOf(upload.name));
   }
 
   async #commit(commit: RegistryCommit): Promise<number | undefined> {

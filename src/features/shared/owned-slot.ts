@@ -22,7 +22,7 @@ export interface OwnerDeps {
 
 interface Watchers {
   readonly followers: HeldCalls;
-  readonly takers: HeldCalls;
+  readonly consumers: HeldCalls;
   calledAt: number;
 }
 
@@ -74,7 +74,7 @@ export class OwnedSlot {
     if (writes === undefined) return { answer: textToBytes(answer) };
     const watchers = this.#watched.get(collection);
     watchers?.followers.wakeAll();
-    if (operation === 'set') watchers?.takers.wakeFirst();
+    if (operation === 'set') watchers?.consumers.wakeFirst();
     return { answer: textToBytes(answer), others: writes };
   }
 
@@ -101,9 +101,9 @@ export class OwnedSlot {
 
   /** Answers all held calls: a handover waits for them. */
   wakeAll(): void {
-    for (const { followers, takers } of this.#watched.values()) {
+    for (const { followers, consumers } of this.#watched.values()) {
       followers.wakeAll();
-      takers.wakeAll();
+      consumers.wakeAll();
     }
   }
 
@@ -117,15 +117,15 @@ export class OwnedSlot {
 
   /** It takes nothing, because the caller may be gone when an item comes. */
   async #awaitItem(collection: Collection, waitMs: number): Promise<CallResult> {
-    const { takers } = this.#watch(collection);
-    if (collection.entries.size === 0) await takers.hold(this.#deps.clock, Math.min(waitMs, pollMs));
+    const { consumers } = this.#watch(collection);
+    if (collection.entries.size === 0) await consumers.hold(this.#deps.clock, Math.min(waitMs, pollMs));
     return { answer: emptyBytes };
   }
 
   #watch(collection: Collection): Watchers {
     const watchers = this.#watched.get(collection) ?? {
       followers: new HeldCalls(),
-      takers: new HeldCalls(),
+      consumers: new HeldCalls(),
       calledAt: 0,
     };
     watchers.calledAt = this.#deps.clock.now();

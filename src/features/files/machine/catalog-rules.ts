@@ -22,7 +22,7 @@ export interface Quotas {
 }
 
 /** Says why there is no space for `wanted`, which takes the place of the occupant with the same content. */
-export function findRoomFault(all: readonly Occupant[], wanted: Occupant, quotas: Quotas): ClusterError | undefined {
+export function findQuotaFault(all: readonly Occupant[], wanted: Occupant, quotas: Quotas): ClusterError | undefined {
   const others = all.filter(({ content }) => content !== wanted.content);
   const tenant = findTenant(wanted.name);
   const own = others.filter(({ name }) => findTenant(name) === tenant);

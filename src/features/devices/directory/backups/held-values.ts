@@ -11,11 +11,11 @@ import type { SavedValues } from './saved-values.js';
 import type { ValueLog } from './value-log.js';
 
 /** What a node gives to its backup. */
-export interface BackupUpdates<News = EncodedUpdates> {
+export interface BackupUpdates<Updates = EncodedUpdates> {
   readonly node: string;
   readonly epoch: number;
   /** The updates. Each replaces the earlier one of its device. */
-  readonly news: News;
+  readonly news: Updates;
   /** The records of these devices have everything. */
   readonly stored: readonly string[];
   /** Rises with each try of the sender. */
