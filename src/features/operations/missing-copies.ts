@@ -19,7 +19,7 @@ function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
   if (copies === undefined || !names.includes(self)) return [];
   const machines = [...new Set(dataNodes.map(({ machine }) => machine))];
   const toConcern = (lack: string, remedy: string): readonly Concern[] => [
-    { kind: 'at-risk', subject: 'option copies', message: `It asks for ${copies} copies, but ${lack}.`, remedy },
+    { kind: 'at-risk', subject: 'option copies', message: `It asks for ${copies} replicas, but ${lack}.`, remedy },
   ];
   if (names.length < copies) {
     const lack = `the only nodes that run with a data folder are: ${listNames(names)}`;

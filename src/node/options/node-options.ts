@@ -54,7 +54,7 @@ function checkDisk({ data, storage, copies, registry, history }: ReadOptions): v
   }
   const hasDisk = data !== undefined || storage !== undefined;
   if (copies !== undefined && !hasDisk) {
-    throw new ClusterError('invalid-options', 'option copies needs the option data: copies are kept on disk');
+    throw new ClusterError('invalid-options', 'option copies needs the option data: replicas are kept on disk');
   }
   // No other member would bring a registry, and without one the node would run and acknowledge nothing.
   if (copies === 1 && !registry) {

@@ -24,7 +24,7 @@ export interface QueuedCall {
 
 /**
  * Calls with the same timeout, in the order in which they began, so that the first has the earliest deadline. Only the queue is in the timer
- * wheel and in the list of active calls, not each call, which saves 8 % of the time of a small call. A call that moves its deadline
+ * wheel and in the list of active calls, not each call, which makes a small call cheaper. A call that moves its deadline
  * keeps its place: the calls behind it began later, and move theirs in the same way.
  */
 export class CallQueue implements WheelEntry, ActiveCall {

@@ -85,7 +85,7 @@ class BridgeRun {
       const isSafe = queues.every(
         ({ home: leader, copy }) => leader === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
       );
-      return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no leader with a copy'];
+      return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no leader with a follower'];
     });
   }
 

@@ -108,5 +108,5 @@ export class MemoryRegistry implements RegistryProvider {
 }
 
 function cutOffError(): ClusterError {
-  return new ClusterError('unavailable', 'this node is cut off from the registry');
+  return new ClusterError('unavailable', 'this node is partitioned from the registry');
 }

@@ -150,7 +150,7 @@ class CopiesRun {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
       const info = await this.#info();
       replicas = replicasOf(info);
-      return replicas.length === info.definition.copies ? [] : ['the copies are not complete'];
+      return replicas.length === info.definition.copies ? [] : ['the replicas are not complete'];
     });
     const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
     // A node that flaps has failed at times. It would be the third of five, and a stream that is not strict would merge.
@@ -345,7 +345,7 @@ class CopiesRun {
     const first = await this.#info();
     const { copies = 1 } = first.definition;
     if (infos.some(({ home: leader }) => leader !== first.home)) return ['there is not one leader'];
-    if (replicasOf(first).length !== copies) return ['the leader does not have all its copies'];
+    if (replicasOf(first).length !== copies) return ['the leader does not have all its replicas'];
     const replicas = names.filter((name) =>
       this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );

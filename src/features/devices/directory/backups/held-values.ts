@@ -141,7 +141,7 @@ export class HeldValues {
       return true;
     } catch (error) {
       count('dropped');
-      logger.warn('this node stops with last values of devices that it could store nowhere', { ...fields, error });
+      logger.warn('this node stops with latest values of devices that it could store nowhere', { ...fields, error });
       return false;
     }
   }
