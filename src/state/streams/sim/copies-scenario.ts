@@ -51,7 +51,7 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
-/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its copy is away. So only plans with `losses` have it. */
+/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its follower is away. So only plans with `losses` have it. */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
@@ -150,7 +150,7 @@ class CopiesRun {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
       const info = await this.#info();
       replicas = replicasOf(info);
-      return replicas.length === info.definition.copies ? [] : ['the copies are not complete'];
+      return replicas.length === info.definition.copies ? [] : ['the replicas are not complete'];
     });
     const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
     // A node that flaps has failed at times. It would be the third of five, and a stream that is not strict would merge.
@@ -248,7 +248,7 @@ class CopiesRun {
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
 
-  /** One replica has a wrong bit, and the other one is away until a third node has a copy. */
+  /** One replica has a wrong bit, and the other one is away until a third node has a replica. */
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
     const { home: leader, copy = leader } = await cluster.settle(this.#info());
@@ -345,7 +345,7 @@ class CopiesRun {
     const first = await this.#info();
     const { copies = 1 } = first.definition;
     if (infos.some(({ home: leader }) => leader !== first.home)) return ['there is not one leader'];
-    if (replicasOf(first).length !== copies) return ['the leader does not have all its copies'];
+    if (replicasOf(first).length !== copies) return ['the leader does not have all its replicas'];
     const replicas = names.filter((name) =>
       this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );

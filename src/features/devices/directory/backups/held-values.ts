@@ -11,11 +11,11 @@ import type { SavedValues } from './saved-values.js';
 import type { ValueLog } from './value-log.js';
 
 /** What a node gives to its backup. */
-export interface BackupUpdates<News = EncodedUpdates> {
+export interface BackupUpdates<Updates = EncodedUpdates> {
   readonly node: string;
   readonly epoch: number;
   /** The updates. Each replaces the earlier one of its device. */
-  readonly news: News;
+  readonly news: Updates;
   /** The records of these devices have everything. */
   readonly stored: readonly string[];
   /** Rises with each try of the sender. */
@@ -141,7 +141,7 @@ export class HeldValues {
       return true;
     } catch (error) {
       count('dropped');
-      logger.warn('this node stops with last values of devices that it could store nowhere', { ...fields, error });
+      logger.warn('this node stops with latest values of devices that it could store nowhere', { ...fields, error });
       return false;
     }
   }
