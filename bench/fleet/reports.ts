@@ -1,4 +1,4 @@
-/** A large fleet on real sockets reports to nodes with three copies, a rule, a stream and a history. One node is killed and wiped. */
+/** A large fleet on real sockets reports to nodes with three replicas, a rule, a stream and a history. One node is killed and wiped. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

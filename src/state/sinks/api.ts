@@ -61,7 +61,7 @@ export interface Sinks extends DurablePublisher {
 export interface ServedStreams {
   /** `isOnBeat`: many reports come, and this one has waited for others. */
   append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
-  /** The leader and the copies that this node last knew of, also those that are away. */
+  /** The leader and the followers that this node last knew of, also those that are away. */
   replicasOf(stream: string): readonly string[];
   /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
   isRemoved(stream: string, id: string): boolean;
@@ -118,7 +118,7 @@ export interface Sink {
   readonly partition?: Partition | undefined;
   /** The group of a bridge or rule. Its strategy chooses the node for each event. */
   readonly group?: string;
-  /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */
+  /** Where a rule keeps its state. If it runs on few nodes, the others keep replicas of these. */
   readonly roles?: readonly SinkRole[] | undefined;
   /** While it is stuck, its events may be acknowledged from a backlog. */
   readonly takesBacklog?: true | undefined;

@@ -240,7 +240,7 @@ export class SinkQueue {
     this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
   }
 
-  /** An open concern follows the nodes of the sink also while no event waits. */
+  /** An open warning follows the nodes of the sink also while no event waits. */
   #tickIdle(nowMs: number): void {
     this.#endSample();
     if (this.#clearConcern === undefined) {

@@ -5,7 +5,7 @@ import type { HeldRow } from './held-stream.js';
 
 /** Who can tell the leader of a strict stream that it has no successor. */
 export interface Witnesses {
-  /** The copies that the registry lists. Empty while the leader does not know them for sure. */
+  /** The followers that the registry lists. Empty while the leader does not know them for sure. */
   readonly copies: readonly string[];
   /** Asks the registry. */
   readonly isReplaced: () => Promise<boolean>;
@@ -15,7 +15,7 @@ const answerMs = 5000;
 
 /**
  * Rejects with `unavailable` if another node may have given a receipt. A leader that was paused or partitioned does not notice its successor, and
- * would take its own end for that of the stream. A successor is a listed copy and is entered in the registry, so either of them is proof enough.
+ * would take its own end for that of the stream. A successor is a listed follower and is entered in the registry, so either of them is proof enough.
  */
 export async function checkLeader(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
   const { stream, id } = row;

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 
-/** How long a record waits for its copy. It is less than the deadline of a call, so that other nodes get the reason too. */
+/** How long a record waits for its follower. It is less than the deadline of a call, so that other nodes get the reason too. */
 const confirmMs = 9000;
 
 interface Waiter {

@@ -6,9 +6,9 @@ import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import type { Repairs } from './repairs.js';
 
-/** The log of a leader with a copy. A record counts as stored, and readers see it, only when it is confirmed: a failover may take any other one back. */
+/** The log of a leader with a follower. A record counts as stored, and readers see it, only when it is confirmed: a failover may take any other one back. */
 export class ConfirmedLog extends OwnLog {
-  /** The disk has refused a write with an error, so a copy should take over. */
+  /** The disk has refused a write with an error, so a follower should take over. */
   hasFailed = false;
   readonly #trouble: DiskTrouble;
   readonly #confirmations: Confirmations;

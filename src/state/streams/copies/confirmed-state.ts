@@ -3,7 +3,7 @@ import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 
-/** The consumers and positions of a leader with copies. It collects their changes for each copy. */
+/** The consumers and positions of a leader with followers. It collects their changes for each follower. */
 export class ConfirmedState implements StreamState {
   /** Grows with each change. */
   revision = 0;

@@ -123,7 +123,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       if (isEnteredByOther(error) && (await this.#waitForLeader(stream))) return;
       throw error;
     }
-    // The stream exists even if its copy does not come in time. The log and `info` say so.
+    // The stream exists even if its follower does not come in time. The log and `info` say so.
     if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 
@@ -249,7 +249,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a replica of stream ${stream} now`);
   }
 
-  /** Stays a replica until the streams can go on without this node, so that no receipt waits for a new copy. */
+  /** Stays a replica until the streams can go on without this node, so that no receipt waits for a new follower. */
   async #waitForSuccessors(): Promise<void> {
     const { clock, directory, ownCopies } = this.#parts;
     directory.offerData({ copies: ownCopies, isLeaving: true });

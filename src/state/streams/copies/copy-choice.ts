@@ -8,11 +8,11 @@ import type { HeldStream } from './held-stream.js';
 
 type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
-/** Chooses the nodes for the copies of a stream. Each replica gets a zone and a host of its own if there are that many. */
+/** Chooses the nodes for the followers of a stream. Each replica gets a zone and a host of its own if there are that many. */
 export class CopyChoice {
   readonly #held: Pick<HeldStream, 'row'>;
   readonly #parts: ChoiceParts;
-  /** Why nodes could not keep a copy, the oldest failure first. They are asked again after all others. */
+  /** Why nodes could not keep a replica, the oldest failure first. They are asked again after all others. */
   readonly #failed = new Map<string, ErrorCode>();
 
   constructor(held: Pick<HeldStream, 'row'>, parts: ChoiceParts) {
@@ -42,7 +42,7 @@ export class CopyChoice {
     this.#failed.delete(node);
   }
 
-  /** The same copies, with those first that share their zone, or at least their host, with no replica before them. */
+  /** The same followers, with those first that share their zone, or at least their host, with no replica before them. */
   spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
     const { self, hostOf, zoneOf } = this.#parts;
     const hosts = [self, ...copies.map(({ name }) => name)].map(hostOf);
@@ -53,7 +53,7 @@ export class CopyChoice {
     ];
   }
 
-  /** The node for one more copy, or for one that replaces a copy on a shared host or in a shared zone. */
+  /** The node for one more follower, or for one that replaces a follower on a shared host or in a shared zone. */
   findNext(active: readonly string[], wanted: number): DataNode | undefined {
     const { self, hostOf, zoneOf } = this.#parts;
     const all = this.candidates();

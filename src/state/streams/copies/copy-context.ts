@@ -40,7 +40,7 @@ export interface CopyParts extends Pick<
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;
   /** Each file is a stream, so one warning stands for all files. */
   readonly fileWarnings: KeyLimit;
-  /** The bytes that new copies of files are writing now. The free space of the disk may not show them yet. */
+  /** The bytes that new replicas of files are writing now. The free space of the disk may not show them yet. */
   readonly arrivingFiles: { bytes: number };
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;

@@ -32,7 +32,7 @@ export interface Removal extends StreamIdentity, RemovalNote {}
 
 /** Asks a node what it has of a stream. */
 export interface StatusRequest extends StreamIdentity {
-  /** The node that asks, if it has lost files. A leader then stops to count it as a copy. Earlier releases ignore this. */
+  /** The node that asks, if it has lost files. A leader then stops to count it as a follower. Earlier releases ignore this. */
   readonly resigning?: string | undefined;
 }
 
@@ -101,7 +101,7 @@ export interface CheckedRange {
   readonly damaged: readonly SequenceRange[];
 }
 
-/** A leader asks a node to keep the copy. */
+/** A leader asks a node to keep a replica. */
 export interface CopyRequest extends StreamFacts {
   /** The leader. */
   readonly home: string;
@@ -111,7 +111,7 @@ export interface CopyRequest extends StreamFacts {
   readonly session: string;
 }
 
-/** Where the copy goes on. */
+/** Where the follower goes on. */
 export interface CopyStart {
   readonly next: number;
   /** See `HeldRow.holder`. */
@@ -150,7 +150,7 @@ export interface MergeOffer {
   readonly batches: readonly LogBatch[];
 }
 
-/** A leader that stops asks its copy to record the topics of the stream. */
+/** A leader that stops asks its follower to record the topics of the stream. */
 export interface StandbyRequest {
   readonly stream: string;
   /** The topic of the markers. Each handover has its own. */
@@ -171,15 +171,15 @@ export interface CopyPeer {
   update(update: CopyUpdate): Promise<void>;
   /** Resolves when the sender may delete the records. */
   merge(offer: MergeOffer): Promise<void>;
-  /** Resolves when all members know the subscription of the copy. */
+  /** Resolves when all members know the subscription of the follower. */
   standBy(request: StandbyRequest): Promise<void>;
-  /** The copy has all events before the markers as records. */
+  /** The follower has all events before the markers as records. */
   endRecording(end: RecordingEnd): Promise<void>;
   /** Gives records to a replica whose own are damaged. Nodes of earlier releases reject this and `check`. */
   read(request: RangeRequest): Promise<HeldRecords>;
   /** The node reads the beginning of a range, and repairs what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;
-  /** Resolves if the copy can store a change now. Nodes of earlier releases reject it. */
+  /** Resolves if the follower can store a change now. Nodes of earlier releases reject it. */
   tryDisk(request: DiskRequest): Promise<void>;
   /** The stream was removed. Earlier releases answer nothing. */
   drop(removal: Removal): Promise<DropAnswer | undefined>;

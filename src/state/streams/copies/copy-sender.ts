@@ -57,7 +57,7 @@ export class CopySender {
     const { log, repairs } = this.#held;
     // `end` covers only stored records. So a follower that has more proves that the disk of this leader has lost some.
     const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
-    // A term that only a copy has would give two identities to the same records.
+    // A term that only a follower has would give two identities to the same records.
     for (let stored = this.#terms; stored !== this.#held.row.terms;) {
       stored = this.#held.row.terms;
       await this.#parts.store.stored();

@@ -30,7 +30,7 @@ interface Copy {
   isSending: boolean;
 }
 
-/** What the copies of a stream take from its leader. */
+/** What the followers of a stream take from its leader. */
 export interface CopySetLeader {
   readonly held: HeldStream;
   /** The term with which the leader took over. */
@@ -38,11 +38,11 @@ export interface CopySetLeader {
   readonly strict: StrictEntry | undefined;
   readonly state: ConfirmedState;
   readonly confirmations: Confirmations;
-  /** The copies or the term have changed. */
+  /** The followers or the term have changed. */
   readonly onChange: () => void;
 }
 
-/** A node refuses a new stream until it has heard of its leader. So a copy that was not complete yet has this time to succeed without a warning. */
+/** A node refuses a new stream until it has heard of its leader. So a follower that was not complete yet has this time to succeed without a warning. */
 const quietMs = 10_000;
 /** A stream for which nobody has waited in this time keeps its degraded replicas. Each file is a stream, and each change costs a write to the registry. */
 export const idleMs = 600_000;
@@ -52,14 +52,14 @@ const entryFreshMs = 1000;
 const moveAgainMs = { disk: 600_000, other: 10_000 };
 
 /**
- * The copies of a stream, as its leader sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
- * list. A copy that fails is taken out of both, and a new one is filled while the others go on. A degraded one is taken out before it fails.
+ * The followers of a stream, as its leader sees them. A receipt needs each follower that the term names, and for a strict stream each that the registry may
+ * list. A follower that fails is taken out of both, and a new one is filled while the others go on. A degraded one is taken out before it fails.
  *
- * A takeover is safe because of three invariants, which hold whichever copies are chosen:
- * 1. Each replica that the registry may list has every confirmed record. So a copy is listed only when it is `complete`, and receipts wait for it
+ * A takeover is safe because of three invariants, which hold whichever followers are chosen:
+ * 1. Each replica that the registry may list has every confirmed record. So a follower is listed only when it is `complete`, and receipts wait for it
  *    until a list without it is stored.
- * 2. A receipt of a strict stream needs a list with a copy, which this leader has written.
- * 3. A copy that begins another session, as after its restart, is listed again before the next receipt.
+ * 2. A receipt of a strict stream needs a list with a follower, which this leader has written.
+ * 3. A follower that begins another session, as after its restart, is listed again before the next receipt.
  */
 export class CopySet {
   /** The registry names another leader, or it is a new one. */
@@ -69,7 +69,7 @@ export class CopySet {
   readonly #choice: CopyChoice;
   readonly #wishes: LeaderWishes;
   readonly #copies = new Map<string, Copy>();
-  /** What the term and the registry got last. Not set while they may name a copy that is gone. */
+  /** What the term and the registry got last. Not set while they may name a follower that is gone. */
   #agreed: readonly Copy[] | undefined;
   /** A later change has begun, and may have been stored. */
   #isInDoubt = false;
@@ -84,7 +84,7 @@ export class CopySet {
   #move: PartitionMove | undefined;
   #movesAgainAtMs = Number.NEGATIVE_INFINITY;
   #hasWarned = false;
-  /** The last copy that has failed since the stream was full, and the time from which that is worth a warning. */
+  /** The last follower that has failed since the stream was full, and the time from which that is worth a warning. */
   #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
 
   constructor(leader: CopySetLeader, parts: CopyParts) {
@@ -100,13 +100,13 @@ export class CopySet {
     return namesOf(this.#agreed ?? []);
   }
 
-  /** True if the stream has all its copies, and no other node is on its way to become one. */
+  /** True if the stream has all its followers, and no other node is on its way to become one. */
   get isFull(): boolean {
     if (this.#wanted === 0) return this.#isAlone;
     return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
   }
 
-  /** The complete copy to which this leader should hand over; see `LeaderWishes`. */
+  /** The complete follower to which this leader should hand over; see `LeaderWishes`. */
   get successor(): string | undefined {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
   }
@@ -116,7 +116,7 @@ export class CopySet {
     return this.#avoided.includes(this.#parts.self);
   }
 
-  /** The complete copy to which this leader should hand over because it `isAvoided`, or by `plan`. Work that only a leader can do must go on there. */
+  /** The complete follower to which this leader should hand over because it `isAvoided`, or by `plan`. Work that only a leader can do must go on there. */
   get relief(): string | undefined {
     const { clock, directory } = this.#parts;
     // A leader can go on without the registry, but its successor could not begin.
@@ -133,7 +133,7 @@ export class CopySet {
     return this.#isAlone || this.#agreed !== undefined;
   }
 
-  /** True while this node should not stop yet, because its successor would have to wait for a new copy. */
+  /** True while this node should not stop yet, because its successor would have to wait for a new follower. */
   get lacksSuccessor(): boolean {
     const staying = this.#choice.candidates().map(({ name }) => name);
     const count = this.names.filter((name) => staying.includes(name)).length;
@@ -161,9 +161,9 @@ export class CopySet {
     }
   }
 
-  /** This node will stop. The copy that takes over then needs a copy itself. */
+  /** This node will stop. The follower that takes over then needs a follower itself. */
   prepareToLeave(): void {
-    // A node of an earlier release would misread a term with two copies.
+    // A node of an earlier release would misread a term with two followers.
     this.#isLeaving = this.#parts.dataNodes().every(({ isCurrent }) => isCurrent);
     this.#move = undefined;
     this.tick();
@@ -185,7 +185,7 @@ export class CopySet {
     this.wake();
   }
 
-  /** Takes a copy off the list that has lost files. Without new records, the leader would not notice that. */
+  /** Takes a follower off the list that has lost files. Without new records, the leader would not notice that. */
   dismiss(name: string): void {
     const copy = this.#copies.get(name);
     if (copy?.stage !== 'complete') return;
@@ -206,7 +206,7 @@ export class CopySet {
 
   /** Resolves when the records that were merged are safe. */
   async confirmMerged(): Promise<void> {
-    // The sender may be the only node that can keep a copy, so a leader without one cannot wait for it. A term without a copy says that no
+    // The sender may be the only node that can keep a replica, so a leader without one cannot wait for it. A term without a follower says that no
     // other node may take these records for unconfirmed.
     if (this.#complete.length > 0) await this.#leader.confirmations.wait(this.#leader.held.log.end, 0);
     else await this.#beginTerm([]);
@@ -225,13 +225,13 @@ export class CopySet {
     return this.#leader.confirmations.isEnded || this.isReplaced;
   }
 
-  /** The complete copies on nodes that do not stop. */
+  /** The complete followers on nodes that do not stop. */
   get #staying(): readonly Copy[] {
     return this.#complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
   }
 
   /**
-   * True if the stream does without its avoided copies. It has fewer replicas for that only if no other node can replace them, so five nodes
+   * True if the stream does without its avoided followers. It has fewer replicas for that only if no other node can replace them, so five nodes
    * still survive two failures.
    */
   get #sparesAvoided(): boolean {
@@ -257,7 +257,7 @@ export class CopySet {
     return !this.#isSound(copy) && this.#sparesAvoided;
   }
 
-  /** The complete copies that the stream keeps. One that leaves counts only while there is no other. */
+  /** The complete followers that the stream keeps. One that leaves counts only while there is no other. */
   #findKept(): readonly Copy[] {
     const complete = this.#complete;
     const staying = this.#staying.filter((copy) => !this.#isSpared(copy));
@@ -284,7 +284,7 @@ export class CopySet {
       if (node === undefined) break;
       this.#add(node);
     }
-    // Last, so that a successor that cannot keep a copy holds back no other node.
+    // Last, so that a successor that cannot keep a replica holds back no other node.
     const wished = this.#wishes.nodes.length > 0 || this.#move === undefined ? this.#wishes.nodes : [this.#move.to];
     const next = this.#wanted > 0 ? this.#choice.findAmong(wished, [...this.#copies.keys()]) : undefined;
     if (next !== undefined) this.#add(next);
@@ -337,14 +337,14 @@ export class CopySet {
     const { sender } = copy;
     const { log } = held;
     const endBefore = log.end;
-    // A copy that lost its disk is no witness of the current term any more.
+    // A follower that lost its disk is no witness of the current term any more.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
       await this.#beginTerm(this.#findKept());
     }
     for (let before = Infinity; ;) {
       await this.#send(copy);
       const left = sender.next < log.end ? log.bytesFrom(sender.next) : 0;
-      // Under load, a copy gets no closer unless the writers wait.
+      // Under load, a follower gets no closer unless the writers wait.
       if (left <= updateBytes / 4 || (left >= before && left <= 4 * updateBytes)) break;
       before = left;
     }
@@ -373,7 +373,7 @@ export class CopySet {
 
   async #onFailure(copy: Copy, error: ClusterError): Promise<void> {
     if (this.#isOver || !this.#has(copy)) return;
-    // A complete copy is asked once more before all others. The same holds if the disk of this node is at fault.
+    // A complete follower is asked once more before all others. The same holds if the disk of this node is at fault.
     const isOwnDisk = isDiskError(error) && error.node === undefined;
     if (copy.stage !== 'complete' && !isOwnDisk) this.#choice.noteFailure(copy.name, error.code);
     if (copy.name === this.#move?.to) {
@@ -467,7 +467,7 @@ export class CopySet {
     logger.info('the replica of a stream is in sync', { stream: held.row.stream, copy: this.names.join(', ') });
   }
 
-  /** Ends the copies that the stream does not need any more. The registry lists none of them. */
+  /** Ends the followers that the stream does not need any more. The registry lists none of them. */
   #dismissOthers(agreed: readonly Copy[]): void {
     const kept = this.#findKept();
     for (const copy of this.#copies.values()) {
@@ -501,7 +501,7 @@ export class CopySet {
       await this.#parts.store.stored();
       return;
     }
-    // A copy that takes over adds 1. So a leader that only lost sight of its copy wins when they meet again.
+    // A follower that takes over adds 1. So a leader that only lost sight of its follower wins when they meet again.
     const number = this.termNumber + (strict === undefined ? 2 : 0);
     const [copy, ...others] = names;
     const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
@@ -516,7 +516,7 @@ export class CopySet {
     let [next, revision, count] = [Infinity, Infinity, 1];
     for (const { stage, sender } of this.#copies.values()) {
       if (stage === 'filling') continue;
-      // A copy that has not reached the term would take its newest records for unconfirmed.
+      // A follower that has not reached the term would take its newest records for unconfirmed.
       if (!sender.hasReached(terms)) return;
       next = Math.min(next, sender.next);
       revision = Math.min(revision, sender.revision);

@@ -49,7 +49,7 @@ export class BackgroundCheck {
   }
 }
 
-/** Finds out whether the present replicas of a stream can read every record that an old copy has. They fetch what they cannot read. */
+/** Finds out whether the present replicas of a stream can read every record that an old replica has. They fetch what they cannot read. */
 export class SuccessorCheck {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
@@ -88,7 +88,7 @@ export class SuccessorCheck {
     return next >= log.end;
   }
 
-  /** An earlier release cannot check its records, so the files stay. That harms only a node that must begin its copy again. */
+  /** An earlier release cannot check its records, so the files stay. That harms only a node that must begin its replica again. */
   #tellOfEarlier(replica: string): void {
     const { lacksFiles, row } = this.#held;
     const text = lacksFiles

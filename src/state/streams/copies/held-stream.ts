@@ -28,16 +28,16 @@ const regainedBytes = 0x4000_0000;
 
 /** What a node stores about a replicated stream. */
 export interface HeldRow extends StreamFacts {
-  /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
+  /** 2 once the stream is kept in a way that earlier releases do not know. They then get no replica, and do not open the folder. */
   readonly format: 1 | 2;
   /** The random id of this replica. A node that lost its disk comes back with its old name, but as another replica. */
   readonly holder: string;
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
-  /** A leader notes it from time to time and after a merge, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
+  /** A leader notes it from time to time and after a merge, and its followers too. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
-  /** The stream had one replica, and its first copy is not complete yet. */
+  /** The stream had one replica, and its first follower is not complete yet. */
   readonly isGrowing?: true | undefined;
   /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
   readonly mended?: number | undefined;
@@ -182,7 +182,7 @@ export class HeldStream {
     this.isProven = this.wasLeader = true;
   }
 
-  /** Comes after an update. Returns true if this node is a complete copy now. */
+  /** Comes after an update. Returns true if this node is a complete follower now. */
   noteIfComplete(): boolean {
     const last = this.#row.terms.at(-1);
     const isComplete = this.#isCopy() && (last?.first ?? 0) <= this.log.next;
@@ -253,7 +253,7 @@ export class HeldStream {
   }
 
   /**
-   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no leader and no copy without
+   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no leader and no follower without
    * that. The heap limits the number of rows, and the store of the leader has accepted the consumers and positions.
    */
   async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
@@ -372,7 +372,7 @@ export class HeldStream {
     return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
   }
 
-  /** A copy deletes only what its leader has deleted. With less, it would lose the rest for all readers when it takes over. */
+  /** A follower deletes only what its leader has deleted. With less, it would lose the rest for all readers when it takes over. */
   #mayDrop(next: number, isFull: boolean): boolean {
     const mayDrop = next <= this.#leaderFirst || this.#mayDropAlone(isFull);
     this.#hasDropped ||= mayDrop;
@@ -386,7 +386,7 @@ export class HeldStream {
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
   }
 
-  /** True if this copy has records that the leader can only have deleted for its full disk. */
+  /** True if this follower has records that the leader can only have deleted for its full disk. */
   #keepsOlder(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;

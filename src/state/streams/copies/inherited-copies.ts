@@ -6,11 +6,11 @@ import type { CopyParts } from './copy-context.js';
 /** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
 const pauseMs = 2000;
 
-/** Gives the streams of this leader the copies of the nodes' option, as soon as every node with a data folder has that option. */
+/** Gives the streams of this leader the number of replicas in the nodes' option, as soon as every node with a data folder has that option. */
 export class InheritedCopies {
   readonly #parts: CopyParts;
   readonly #unlisten: readonly Unlisten[];
-  /** What clears the concern of each stream that could not be changed. */
+  /** What clears the warning of each stream that could not be changed. */
   readonly #concerns = new Map<string, () => void>();
   #cancelTimer: CancelTimer | undefined;
   #isStopped = false;
@@ -43,7 +43,7 @@ export class InheritedCopies {
     if (local.names().some(isOpen) || this.#concerns.size > 0) this.#lookLater();
   }
 
-  /** A failure stays a concern until a later try finds nothing to do. */
+  /** A failure stays a warning until a later try finds nothing to do. */
   async #raise(stream: string): Promise<void> {
     const { local, dataNodes, ownCopies, concerns, logger } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);

@@ -4,7 +4,7 @@ import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate } from './copy-peer.js';
 
 /**
- * Calls `write` for a new copy of a file, or rejects with `disk-full`. An upload asks its replicas for space, but nobody has asked a node that gets
+ * Calls `write` for a new replica of a file, or rejects with `disk-full`. An upload asks its replicas for space, but nobody has asked a node that gets
  * the file later. A file deletes no records to make space.
  */
 export async function keepFileReserve(

@@ -1,6 +1,6 @@
 /**
- * A leader that stops hands the recording of topics to its copy. Both subscribe, and then each member publishes a marker. Events of one member keep
- * their order, so both see the same events before its marker. The leader records these, and the copy the rest.
+ * A leader that stops hands the recording of topics to its follower. Both subscribe, and then each member publishes a marker. Events of one member keep
+ * their order, so both see the same events before its marker. The leader records these, and the follower the rest.
  */
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
@@ -13,7 +13,7 @@ import type { RecordingEnd, StandbyRequest } from './copy-peer.js';
 
 /** Time for each step in which all members take part. */
 export const markerWaitMs = 2000;
-/** A copy that has not become the leader by then drops its events. */
+/** A follower that has not become the leader by then drops its events. */
 const standbyMaxMs = 60_000;
 
 /** The part of the leader. It records nothing afterwards. If this rejects, the next leader writes a gap. */
@@ -45,7 +45,7 @@ export async function handOverRecording(
   await parts.peer(copy).endRecording({ stream, marker, members });
 }
 
-/** The part of the copy: holds events until this node is the leader. */
+/** The part of the follower: holds events until this node is the leader. */
 export class Standby implements EarlyFeed {
   isComplete = false;
   /** It has expired, or a recorder has its subscription. */

@@ -95,7 +95,7 @@ export class RemovedStreams {
     await deleting;
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
-    // The last term of a full leader may have no copy, while that of an earlier term still has its files.
+    // The last term of a full leader may have no follower, while that of an earlier term still has its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -137,7 +137,7 @@ export class RemovedStreams {
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
     const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
-    // Only the terms here can tell. The leader has all records that its copies have.
+    // Only the terms here can tell. The leader has all records that its followers have.
     const hasWrittenWithout = (node: string): boolean => {
       const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
@@ -156,7 +156,7 @@ export class RemovedStreams {
     return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
   }
 
-  /** A new stream without copies gives way to a leader with copies at once, and then needs that leader. */
+  /** A new stream without followers gives way to a leader with followers at once, and then needs that leader. */
   #isMovingIn(stream: string): boolean {
     return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
   }

@@ -44,7 +44,7 @@ export class ReplicatedLeader {
   #markedAt: number;
   #isTryingCopy = false;
   #hasStartFailed = false;
-  /** This copy could store a change while the disk here was full or hanging. */
+  /** This follower could store a change while the disk here was full or hanging. */
   #betterCopy: string | undefined;
   #claimed = '';
 
@@ -61,18 +61,18 @@ export class ReplicatedLeader {
     this.#markedAt = parts.clock.now();
   }
 
-  /** The copy that takes over first. */
+  /** The follower that takes over first. */
   get copy(): string | undefined {
     return this.copies.names[0];
   }
 
-  /** What other nodes learn of the copies. */
+  /** What other nodes learn of the followers. */
   get copyNames(): CopyNames {
     const { names, isFull } = this.copies;
     return { copy: isFull ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
 
-  /** The disk here has failed, is full, hangs or has lost files, and a copy can go on. */
+  /** The disk here has failed, is full, hangs or has lost files, and a follower can go on. */
   get mustHandOver(): boolean {
     const hasFailed = this.#log?.hasFailed === true || this.#held.lacksFiles;
     return this.#heirs.some((name) => hasFailed || name === this.#betterCopy);
@@ -122,7 +122,7 @@ export class ReplicatedLeader {
     this.#claim();
   }
 
-  /** Lets the copy record the topics of the stream from now on. Never rejects. */
+  /** Lets the follower record the topics of the stream from now on. Never rejects. */
   async handOverRecording(copy = this.copy): Promise<void> {
     if (this.#hosted === undefined || copy === undefined) return;
     try {
@@ -141,7 +141,7 @@ export class ReplicatedLeader {
     await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
   }
 
-  /** Drains the stream if it should go to a certain copy, and resolves with that one. */
+  /** Drains the stream if it should go to a certain follower, and resolves with that one. */
   async yieldToSuccessor(): Promise<string | undefined> {
     const successor = this.#successor;
     const { isReplaced } = this.copies;
@@ -199,7 +199,7 @@ export class ReplicatedLeader {
   }
 
   /**
-   * The sender deletes its records now, although no copy has them yet. If this leader is replaced before one has, it must hand them in again. Without
+   * The sender deletes its records now, although no follower has them yet. If this leader is replaced before one has, it must hand them in again. Without
    * the mark, the replica of a strict stream would take them for records that never got a receipt.
    */
   async #keepMerged(end: number): Promise<void> {
@@ -213,7 +213,7 @@ export class ReplicatedLeader {
   }
 
   /**
-   * The nodes that could take over. A new leader needs its disk to complete a copy. Until its first confirmation, the earlier replicas of a strict stream
+   * The nodes that could take over. A new leader needs its disk to complete a follower. Until its first confirmation, the earlier replicas of a strict stream
    * lack nothing, and the registry decides among them.
    */
   get #heirs(): readonly string[] {
@@ -224,7 +224,7 @@ export class ReplicatedLeader {
     return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
   }
 
-  /** If no copy has space either, the stream stays: without a leader, nobody could read it. */
+  /** If no follower has space either, the stream stays: without a leader, nobody could read it. */
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;

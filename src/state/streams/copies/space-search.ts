@@ -8,7 +8,7 @@ const answerAgeMaxMs = 12_000;
 /** How long a leader with a nearly full disk keeps its records for a replica that is away or behind. */
 const patienceMs = 600_000;
 
-/** The complete copies, and those among them that may become the leader. */
+/** The complete followers, and those among them that may become the leader. */
 interface Copies {
   readonly complete: readonly string[];
   readonly able: readonly string[];
@@ -17,14 +17,14 @@ interface Copies {
 /** What the other replicas have said about their disks. */
 interface Answer {
   readonly atMs: number;
-  /** A complete copy with space. */
+  /** A complete follower with space. */
   readonly refuge: string | undefined;
   /** A replica has not answered, or it has space and is not complete yet. */
   readonly isOpen: boolean;
 }
 
 /**
- * Looks for a copy with space before a leader deletes records for its own disk. Readers get only what the leader has, and so do new copies. So these
+ * Looks for a follower with space before a leader deletes records for its own disk. Readers get only what the leader has, and so do new followers. So these
  * records would be lost, although another disk still has them.
  */
 export class SpaceSearch {
@@ -41,7 +41,7 @@ export class SpaceSearch {
     this.#listCopies = listCopies;
   }
 
-  /** The copy to which the leader should hand over. */
+  /** The follower to which the leader should hand over. */
   get refuge(): string | undefined {
     const refuge = this.#findAnswer()?.refuge;
     return refuge !== undefined && this.#listCopies().able.includes(refuge) ? refuge : undefined;

@@ -7,7 +7,7 @@ import type { OtherReplicas } from './other-replicas.js';
 /** What a replica knows about itself. */
 export interface Standing {
   readonly held: HeldStream;
-  /** It was a complete copy at its last update. */
+  /** It was a complete follower at its last update. */
   readonly hasAll: boolean;
   /** It gave up being the leader, and has stored nothing since. */
   readonly hasDiskFailed: boolean;
@@ -36,7 +36,7 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logg
   return true;
 }
 
-/** True if the leader counts on the copy of this node, and another node could get one. */
+/** True if the leader counts on the replica of this node, and another node could get one. */
 export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory, dataNodes }: CopyParts): boolean {
   const place = directory.find(stream);
   if (place?.present !== true || place.copies?.includes(self) !== true) return false;

@@ -46,7 +46,7 @@ interface Session {
 }
 
 /**
- * One stream with copies on this node, which is its leader, keeps its copy, or has records left from earlier. Steps that change the role or the files
+ * One stream with followers on this node, which is its leader, keeps a replica, or has records left from earlier. Steps that change the role or the files
  * run one after the other.
  */
 export class StreamReplica {
@@ -66,7 +66,7 @@ export class StreamReplica {
   #updatedAtMs = Number.NEGATIVE_INFINITY;
   /** When this node first saw that the stream has no leader. */
   #vacantSinceMs: number | undefined;
-  /** This node gave up being the leader, and has stored nothing since. The copy must not wait for it. */
+  /** This node gave up being the leader, and has stored nothing since. The follower must not wait for it. */
   #hasDiskFailed = false;
   /** The disk has not closed the log since then, and no step runs before it does. */
   #isHanging = false;
@@ -97,7 +97,7 @@ export class StreamReplica {
     return this.#leader;
   }
 
-  /** True while a graceful shutdown of this node would make receipts wait for a new copy that another node can still get. */
+  /** True while a graceful shutdown of this node would make receipts wait for a new follower that another node can still get. */
   get isNeeded(): boolean {
     return this.#leader?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
   }
@@ -137,7 +137,7 @@ export class StreamReplica {
     });
   }
 
-  /** Makes this node the leader of a stream that it had without copies. `replace` stores the row. */
+  /** Makes this node the leader of a stream that it had without followers. `replace` stores the row. */
   adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
     // No step may open the log before that.
     const replaced = this.#steps.then(() => replace(this.#held));
@@ -261,7 +261,7 @@ export class StreamReplica {
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
-  /** The copy takes over at once. */
+  /** The follower takes over at once. */
   async stop(): Promise<void> {
     const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
     await this.#leader?.handOverRecording();
@@ -304,7 +304,7 @@ export class StreamReplica {
     await leader.drain(error);
     leader.stop(error);
     try {
-      // A copy that misses the change must not take over.
+      // A follower that misses the change must not take over.
       if (wasStrict && !isStrict) await this.#entry.listAlone(row);
       await this.#held.save({ definition, ...describeChange(row, definition) });
       await this.#takeOver();
@@ -496,7 +496,7 @@ export class StreamReplica {
     await this.discard(note);
   }
 
-  /** Gives up the copy here, while the stream goes on. */
+  /** Gives up the replica here, while the stream goes on. */
   async #delete(): Promise<void> {
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     await this.#held.delete();

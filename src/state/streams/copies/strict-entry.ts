@@ -22,7 +22,7 @@ interface Entry {
   readonly nodes?: Readonly<Record<string, string>> | undefined;
   /** The `HeldStream.run` in which each replica was listed. A leader of an earlier release drops them when it takes over. */
   readonly runs?: Readonly<Record<string, string>> | undefined;
-  /** The leader has not listed its copies yet, so it has given no receipt. */
+  /** The leader has not listed its followers yet, so it has given no receipt. */
   readonly isIdle?: true | undefined;
   /** A leader has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
   readonly isLargeCluster?: true | undefined;
@@ -82,7 +82,7 @@ export class StrictEntry {
   readonly #stream: string;
   readonly #path: string;
   #clearConcern: (() => void) | undefined;
-  /** The other replicas that the concern knows of. */
+  /** The other replicas that the warning knows of. */
   #reportedIds = '';
   /** What `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
   #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;

@@ -34,13 +34,13 @@ interface Handover {
   readonly check: () => void;
 }
 
-/** Cuts the tail off, after the leader has what may have got a receipt. Resolves with false if the whole copy must be deleted instead. */
+/** Cuts the tail off, after the leader has what may have got a receipt. Resolves with false if the whole replica must be deleted instead. */
 export async function giveUpTail(held: HeldStream, handover: Handover, parts: CopyParts): Promise<boolean> {
   const { home: leader, status, fork, own, strict } = handover;
   const tail = judgeTail(held.row, own, status, fork);
   // Without `strict` both sides of a partition give receipts, so the leader must have such a tail before it is cut.
   if (tail !== 'unconfirmed') await handIn(held, handover, parts);
-  // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
+  // A record that is taken back may have replaced an older one of its topic. Only a new replica brings that back.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
     // The registry may still list this replica. After a crash, a part of its files must not count as the whole stream.
     await held.save({ holder: parts.newId() });
