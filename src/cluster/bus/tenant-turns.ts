@@ -18,10 +18,7 @@ export const remoteDeliveriesMax = 2000;
 /** A delivery that waits for its acknowledgement counts as this many, because it has promises and an id. */
 export const keptDeliveryWeight = 10;
 
-/** The deliveries of one tenant that may wait on a node until their sinks have them. One stuck sink seldom has so many. */
-export const openDeliveriesMax = 50_000;
-
-/** A node or a sink that answers nothing holds the senders back for this long. Then they get another turn. */
+/** A node that answers nothing, or a rule that gets no steps, holds the senders back for this long. Then they get another turn. */
 const waitMsMax = 1000;
 
 /** What a tenant has used of the present turn. */
@@ -41,15 +38,15 @@ interface Unanswered {
 
 /**
  * Counts the deliveries of each tenant in the present turn of the event loop. A tenant chooses how many rules a message meets, and the bus cannot pause
- * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered, and while their sinks are behind.
+ * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered, and while their rules lack steps.
  * See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
   readonly #clock: Clock;
   /** The end of a turn forgets overdue ones, and their late answers change nothing. */
   readonly #remote = new Map<string, Unanswered>();
-  /** They end by their own deadlines, so none is forgotten. */
-  readonly #open = new Map<string, Unanswered>();
+  /** Counts the calls of `holdSenders`. None is forgotten. */
+  readonly #holds = new Map<string, Unanswered>();
   readonly #slices = new Map<string, TimeSlice>();
   /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
   readonly #waiting = new Map<string, Set<() => void>>();
@@ -82,17 +79,11 @@ export class TenantTurns {
     return () => this.#remove(remote, tenant, deliveries);
   }
 
-  /** Counts deliveries through all their attempts, until their sinks have them. Returns what MUST be called once, at their end. */
-  countOpen(tenant: string, deliveries: number): () => void {
-    const open = this.#add(this.#open, tenant, deliveries);
-    // The wait begins at the end of the turn, so that it does not cut the time slice of an overdue one.
-    if (open.count >= openDeliveriesMax) this.count(tenant, 0);
-    return () => this.#remove(open, tenant, deliveries);
-  }
-
-  /** Lets the senders wait as if too many deliveries were open, until the result is called. */
+  /** Lets the senders wait, from the end of this turn until the result is called. It MUST be called once. */
   holdSenders(tenant: string): () => void {
-    return this.countOpen(tenant, openDeliveriesMax);
+    const holds = this.#add(this.#holds, tenant, 1);
+    this.count(tenant, 0);
+    return () => this.#remove(holds, tenant, 1);
   }
 
   /** This turn has no capacity left. */
@@ -104,7 +95,9 @@ export class TenantTurns {
 
   /** The senders must wait. */
   isUsedUp(tenant: string): boolean {
-    return this.isFull(tenant) || (this.#remote.get(tenant)?.cancelWait ?? this.#open.get(tenant)?.cancelWait) !== undefined;
+    return (
+      this.isFull(tenant) || (this.#remote.get(tenant)?.cancelWait ?? this.#holds.get(tenant)?.cancelWait) !== undefined
+    );
   }
 
   /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */
@@ -136,6 +129,16 @@ export class TenantTurns {
     else work();
   }
 
+  /** Like `run`, for work that follows a promise. It is counted as this number of deliveries. */
+  awaitTurn(tenant: string, deliveries: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.run(tenant, () => {
+        this.count(tenant, deliveries);
+        resolve();
+      });
+    });
+  }
+
   #add(all: Map<string, Unanswered>, tenant: string, deliveries: number): Unanswered {
     const own = all.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     all.set(tenant, own);
@@ -164,15 +167,16 @@ export class TenantTurns {
     for (const [tenant, remote] of this.#remote) {
       if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#remote.delete(tenant);
     }
-    for (const [tenant, open] of this.#open) {
-      if (!endWait(open, openDeliveriesMax) && open.count >= openDeliveriesMax) this.#holdBack(tenant, open);
-      if (open.count === 0) this.#open.delete(tenant);
+    for (const [tenant, holds] of this.#holds) {
+      const isOverdue = endWait(holds, 1);
+      if (holds.count === 0) this.#holds.delete(tenant);
+      else if (!isOverdue) this.#holdBack(tenant, holds);
     }
     this.#areWorksFirst = !this.#areWorksFirst;
     if (this.#areWorksFirst) runWaiting(this.#works, (tenant) => this.isFull(tenant));
     runWaiting(this.#waiting, (tenant) => this.isUsedUp(tenant));
     runWaiting(this.#works, (tenant) => this.isFull(tenant));
-    for (const [tenant, open] of this.#open) if (open.count >= openDeliveriesMax) this.#holdBack(tenant, open);
+    for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#holdBack(tenant, holds);
   };
 }
 

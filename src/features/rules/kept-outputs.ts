@@ -2,9 +2,9 @@ import type { PublishOptions } from '../../cluster/bus/api.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
-import { sleep } from '../../core/time/waiting.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
+import { stepRetriesOf, type StepTarget } from './step-retries.js';
 
 /** Steps copy a message with all its fields, so this one reaches each of them. */
 const outputsKey = Symbol('kept outputs');
@@ -14,6 +14,7 @@ export interface KeptOutputsDeps {
   readonly sinks: Pick<Sinks, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
+  readonly tenant: string | undefined;
   /** Gets an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
   /** Has each step while its target lacks the output, the oldest first. */
@@ -40,13 +41,6 @@ const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'disk-full',
   'disk-failed',
 ]);
-const retryMs = 500;
-
-/** The stream or bridge of a step. */
-export interface StepTarget {
-  readonly kind: 'stream' | 'bridge';
-  readonly name: string;
-}
 
 /** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
 export class KeptOutputs {
@@ -97,17 +91,20 @@ export class KeptOutputs {
   }
 
   async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
-    const { clock, cancel, openSteps } = this.#deps;
+    const { clock, cancel, tenant, openSteps } = this.#deps;
     const step = { target, sinceMs: clock.now(), isFull: false };
     openSteps?.add(step);
     try {
       for (let running = first; ; running = attempt()) {
         const [result] = await Promise.allSettled([running]);
-        if (result.status === 'fulfilled') return true;
+        if (result.status === 'fulfilled') {
+          if (running !== first) stepRetriesOf(clock).succeeded({ ...target, tenant });
+          return true;
+        }
         const error = ClusterError.from(result.reason, 'internal');
         if (!this.#passes(target, error)) return true;
         step.isFull = error.code === 'disk-full';
-        if (!cancel.cancelled) await sleep(clock, retryMs);
+        if (!cancel.cancelled) await stepRetriesOf(clock).wait({ ...target, tenant }, cancel);
         if (cancel.cancelled) return false;
       }
     } finally {

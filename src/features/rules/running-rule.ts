@@ -47,6 +47,8 @@ type Take = EventGateDeps['take'];
 
 /** A step that has waited this long does not wait for a failover. */
 const stepStuckMs = 10_000;
+/** A rule may have so many events with open outputs, whatever the other rules of its tenant have. */
+const fewOutputs = 16;
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -113,7 +115,9 @@ export class RunningRule {
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create(clock));
     if (deps.isPlain === true) return;
-    this.#createOutputs = (openSteps) => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused, openSteps });
+    const tenant = rule.budget?.tenant;
+    this.#createOutputs = (openSteps) =>
+      new KeptOutputs({ sinks, clock, cancel: this.#cancel, tenant, refused, openSteps });
   }
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
@@ -470,7 +474,8 @@ export class RunningRule {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
     const isBusy = this.#running.size >= concurrencyMax;
-    if (!isBusy && this.#keepingCount < queueMax * findFillMax(headers)) return;
+    const keepingMax = this.#quota?.hasManyOutputs === true ? Math.min(queueMax, fewOutputs) : queueMax;
+    if (!isBusy && this.#keepingCount < keepingMax * findFillMax(headers)) return;
     // A queue that refuses must hold the devices back, and no backlog may hide that.
     const details = { isBackpressure: !isBusy || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
@@ -480,13 +485,18 @@ export class RunningRule {
   async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
-    this.#keepingCount += 1;
+    this.#countKeeping(1);
     // Steps that pause have not sent all yet.
     const hasPaused = this.#gate?.scheduler.isPausing === true;
     if (hasPaused) await wait;
     const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
-    this.#keepingCount -= 1;
+    this.#countKeeping(-1);
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
+  }
+
+  #countKeeping(change: number): void {
+    this.#keepingCount += change;
+    if (this.#quota !== undefined) this.#quota.keepingCount += change;
   }
 
   #createBacklog(quota: TenantQuota): Backlog<BusEvent> {

@@ -78,6 +78,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #unchecked: UncheckedEvents;
   readonly #own: OwnSinks;
   readonly #queues = new Map<string, SinkQueue>();
+  readonly #openByTenant = new Map<string, { count: number }>();
   /** Each report needs the ids of its sinks, and a new text must be hashed again. */
   readonly #ids = new WeakMap<SinkEntry, string>();
   /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
@@ -388,25 +389,28 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #openQueue(id: string, sink: SinkEntry): SinkQueue {
     const host = this.#host;
     const { clock } = host.environment;
-    const tenant = sink.kind === 'rule' ? findTenant(sink.name) : undefined;
+    const tenant = findTenant(sink.name);
     const queue = new SinkQueue({
       id,
       clock,
       concerns: concernsOf(host),
       ...(tenant !== undefined && {
-        hasWindow: true,
+        ofTenant: this.#countOf(tenant),
+        hasWindow: sink.kind === 'rule',
         holdSenders: () => tenantTurnsOf(clock).holdSenders(tenant),
       }),
-      countOpen: (topic) => {
-        const owner = findBusTenant(topic);
-        return owner === undefined ? undefined : tenantTurnsOf(clock).countOpen(owner, 1);
-      },
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
       send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
       onStuck: () => this.#backlogs?.open(id),
     });
     this.#queues.set(id, queue);
     return queue;
+  }
+
+  #countOf(tenant: string): { count: number } {
+    const open = this.#openByTenant.get(tenant) ?? { count: 0 };
+    this.#openByTenant.set(tenant, open);
+    return open;
   }
 
   #explain(sink: SinkEntry): Silence {
@@ -498,13 +502,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
 
   /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
   #awaitTurn(tenant: string): Promise<void> {
-    const turns = tenantTurnsOf(this.#host.environment.clock);
-    return new Promise((resolve) => {
-      turns.run(tenant, () => {
-        turns.count(tenant, keptDeliveryWeight);
-        resolve();
-      });
-    });
+    return tenantTurnsOf(this.#host.environment.clock).awaitTurn(tenant, keptDeliveryWeight);
   }
 
   /** An attempt whose call has timed out keeps its place, or later events would overtake it. Its repetitions join it, so they do not make the queue longer. */

@@ -1,6 +1,7 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { type Live, LiveList } from '../../core/collections/live-list.js';
 import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
+import { findTenant } from '../../core/tenant-names.js';
 import { onGrid } from '../../core/time/grid.js';
 import { isBusyRefusal } from '../../expression/budget.js';
 import type { Concerns } from '../../host/concerns.js';
@@ -21,8 +22,6 @@ export class Delivery implements Live<Delivery> {
   isLive = false;
   /** It has waited for a beat. */
   hasWaited = false;
-  /** See `SinkQueueDeps.countOpen`. */
-  endCount: (() => void) | undefined = undefined;
 
   constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
     this.event = event;
@@ -51,8 +50,8 @@ export interface SinkQueueDeps {
   readonly concerns: Concerns;
   /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its quota is low. */
   readonly hasWindow?: boolean;
-  /** Counts an event that has a deadline for the tenant of its topic, until the result is called. */
-  readonly countOpen?: (topic: string) => (() => void) | undefined;
+  /** The events with a deadline that wait in the queues to all sinks of its tenant. */
+  readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
   /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
@@ -76,6 +75,9 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
   }
   const reason = readField(error?.details, 'reason');
   if (reason === 'backlog') return `Repair what it waits for, which the warning of its backlog names. ${end}`;
+  if (error?.code === 'overloaded' && id.startsWith('rule ') && findTenant(id.slice('rule '.length)) !== undefined) {
+    return `The rules of its tenant are at a limit. Look for actions that fail or hang (see scalebus rule ls), or raise ruleMax. ${end}`;
+  }
   if (reason !== 'limit') return undefined;
   return id.startsWith('bridge ')
     ? `Its queue is full, and has whenFull: refuse. Repair the server that it sends to (see scalebus bridge ls), or raise the limit of its queue. ${end}`
@@ -83,11 +85,13 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
 }
 
 const retryMs = 100;
-/** A sink that takes nothing gets at most this many repetitions each millisecond, but all of them within `pauseMaxMs`. */
+/** A sink that takes nothing gets at most this many repetitions each millisecond. */
 const stuckPerMs = 5;
-const pauseMaxMs = 5000;
 /** See `hasWindow`. */
 const windowMin = 4;
+/** A sink with a window that has taken nothing for so long gets its repetitions less often. */
+const stalledAfterMs = 2000;
+const stalledRetryMs = 500;
 /** Longer than a burst or the takeover from a dead process, and so short that the events which wait can still be acknowledged. */
 const stuckAfterMs = 5000;
 /** Longer than a takeover. */
@@ -96,6 +100,11 @@ const concernAfterMs = 10_000;
 const idleConcernMs = 60_000;
 /** Further events with a deadline get `overloaded`. Their rules limit those without one. */
 const deliveriesMax = 100_000;
+/** The same for all sinks of a tenant together. A sink for which few events wait is not the cause, and takes further ones. */
+export const tenantDeliveriesMax = 50_000;
+const fewDeliveries = 100;
+/** The repetitions of one tick. It is one call to the leader of a stream. */
+const tickRepetitionsMax = 4096;
 
 /** Brings events to one sink. After a failure they wait, and are sent again in their order. */
 export class SinkQueue {
@@ -106,6 +115,8 @@ export class SinkQueue {
   readonly #held: Delivery[] = [];
   #cancelTimer: CancelTimer | undefined;
   #lastError: ClusterError | undefined;
+  /** Made once, because its stack would be most of the work of a refusal. */
+  #tenantRefusal: ClusterError | undefined;
   /** Since when events wait, and none has succeeded. */
   #stuckSinceMs: number | undefined;
   /** When a tick last saw an event that waits. */
@@ -116,7 +127,7 @@ export class SinkQueue {
   #sampleSinceMs: number | undefined;
   /** The last attempt that failed found no node, or no capacity. */
   #isRefusing = false;
-  /** The last repetitions, less the failures since. */
+  /** Since the last repetitions. One without an answer must not count, or a node that is behind would get ever more of them. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
   /** Set until no event waits for a repetition, or one waits for another reason. A stuck sink must not stop its whole tenant. */
@@ -128,13 +139,13 @@ export class SinkQueue {
 
   /** With `later`, it is sent together with others. */
   add(delivery: Delivery, later?: (send: () => void) => void): void {
-    const { id, clock } = this.#deps;
-    if (this.#open.size >= deliveriesMax && delivery.untilMs !== Infinity) {
-      delivery.done(new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`));
-      return;
+    const { clock, ofTenant } = this.#deps;
+    if (delivery.untilMs !== Infinity) {
+      const refusal = this.#findRefusal();
+      if (refusal !== undefined) return delivery.done(refusal);
+      if (ofTenant !== undefined) ofTenant.count += 1;
     }
     this.#open.add(delivery);
-    if (delivery.untilMs !== Infinity) delivery.endCount = this.#deps.countOpen?.(delivery.event.topic);
     this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
     this.#held.push(delivery);
     delivery.hasWaited = later !== undefined;
@@ -155,6 +166,15 @@ export class SinkQueue {
     for (const delivery of this.#open.all()) this.#finish(delivery, error);
   }
 
+  #findRefusal(): ClusterError | undefined {
+    const { id, ofTenant } = this.#deps;
+    const { size } = this.#open;
+    if (size >= deliveriesMax) return new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`);
+    if (size < fewDeliveries || (ofTenant?.count ?? 0) < tenantDeliveriesMax) return undefined;
+    const text = `${tenantDeliveriesMax} events wait for the sinks of the tenant, many of them for ${id}`;
+    return (this.#tenantRefusal ??= new ClusterError('overloaded', text));
+  }
+
   readonly #sendHeld = (): void => {
     for (const delivery of this.#held.splice(0)) {
       if (!delivery.isLive) continue;
@@ -166,7 +186,7 @@ export class SinkQueue {
     try {
       const sent = this.#deps.send(delivery, isFirst);
       sent?.then(
-        () => this.#succeed(delivery),
+        () => this.#succeed(delivery, isFirst),
         (error: unknown) => this.#fail(delivery, error),
       );
       if (sent !== undefined) return true;
@@ -178,8 +198,9 @@ export class SinkQueue {
     }
   }
 
-  #succeed(delivery: Delivery): void {
+  #succeed(delivery: Delivery, isFirst: boolean): void {
     this.#endTrouble();
+    if (!isFirst) this.#acceptedCount += 1;
     if (delivery === this.#sample) this.#endSample();
     this.#finish(delivery, undefined);
   }
@@ -206,7 +227,6 @@ export class SinkQueue {
     }
     this.#lastError = error;
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
-    this.#acceptedCount -= 1;
     if (!delivery.isLive) return false;
     this.#unsent.add(delivery);
     // More events would share the same steps, until none of them reaches all its rules in time.
@@ -220,7 +240,7 @@ export class SinkQueue {
     if (this.#unsent.size === 0) this.#releaseSenders();
     if (!delivery.isLive) return;
     this.#open.delete(delivery);
-    delivery.endCount?.();
+    if (this.#deps.ofTenant !== undefined && delivery.untilMs !== Infinity) this.#deps.ofTenant.count -= 1;
     delivery.done(error);
   }
 
@@ -269,7 +289,8 @@ export class SinkQueue {
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
-    const sentMax = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
+    const window = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
+    const sentMax = Math.min(window, tickRepetitionsMax);
     for (const delivery of open) {
       if (nowMs >= delivery.untilMs) {
         late ??= new ClusterError(
@@ -284,7 +305,8 @@ export class SinkQueue {
       }
     }
     if (sentCount === 0) return;
-    this.#acceptedCount = sentCount;
-    this.#resendAtMs = nowMs + Math.min(pauseMaxMs, sentCount / stuckPerMs);
+    this.#acceptedCount = 0;
+    const isStalled = this.#deps.hasWindow === true && nowMs - this.#stuckSinceMs >= stalledAfterMs;
+    this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import {
-  openDeliveriesMax,
   remoteDeliveriesMax,
   tenantSliceMs,
   TenantTurns,
@@ -85,21 +84,21 @@ describe('the turns of tenants', () => {
     assert.deepEqual([hasPassed, turns.isUsedUp('acme')], [true, false]);
   });
 
-  it('give one turn each second while too many deliveries are open, and all turns again at their end', async () => {
+  it('give one turn each second while the senders are held, and all turns again afterwards', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     let passedCount = 0;
-    const ends = [turns.countOpen('acme', openDeliveriesMax)];
+    const end = turns.holdSenders('acme');
     for (let left = 7; left > 0; left -= 1) {
       turns.wait('acme', () => {
         passedCount += 1;
-        ends.push(turns.countOpen('acme', 1));
+        turns.holdSenders('acme')();
         turns.count('acme', turnDeliveriesMax / 2);
       });
     }
     await clock.runAsync(2500);
     assert.deepEqual([passedCount, turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [4, true, false]);
-    for (const end of ends.splice(0)) end();
+    end();
     await clock.runAsync(100);
     assert.deepEqual([passedCount, turns.isUsedUp('acme')], [7, false]);
   });

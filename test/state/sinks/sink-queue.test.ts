@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import { Delivery, SinkQueue } from '../../../src/state/sinks/sink-queue.js';
+import { Delivery, SinkQueue, tenantDeliveriesMax } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the queue to a sink', () => {
@@ -76,6 +76,61 @@ describe('the queue to a sink', () => {
     error = new ClusterError('overloaded', 'too many events wait for the actions of the rule');
     await clock.runAsync(1000);
     assert.equal(holdCount, 0);
+  });
+
+  it('refuses events at once when too many wait for its tenant, unless few of them wait for this sink', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const ofTenant = { count: 0 };
+    let [sentCount, sentMax] = [0, 0];
+    const create = (id: string): SinkQueue =>
+      new SinkQueue({
+        id,
+        explain: () => ({ cause: '', remedy: '', isAway: false }),
+        clock,
+        concerns: new Concerns(clock),
+        ofTenant,
+        send: () => {
+          if (sentCount === 0) clock.afterTurn(() => (sentCount = 0));
+          sentMax = Math.max(sentMax, (sentCount += 1));
+          return Promise.reject(full);
+        },
+      });
+    const full = new ClusterError('disk-full', 'the stream is full');
+    const [stuck, other] = [create('stream stuck'), create('stream other')];
+    const codes: unknown[] = [];
+    const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
+    const add = (queue: SinkQueue): void =>
+      queue.add(new Delivery(event, undefined, clock.now() + 2000, (error) => codes.push(error?.code)));
+    add(stuck);
+    await clock.runAsync(10);
+    for (let left = tenantDeliveriesMax; left > 0; left -= 1) add(stuck);
+    add(other);
+    assert.deepEqual(codes, ['overloaded']);
+    await clock.runAsync(3000);
+    assert.equal(ofTenant.count, 0);
+    assert.ok(sentMax < 5000, `${sentMax} repetitions in one turn`);
+  });
+
+  it('does not widen its window for repetitions that have no answer yet', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const busy = new ClusterError('overloaded', 'the rule is busy');
+    let repeatedCount = 0;
+    const queue = new SinkQueue({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      clock,
+      concerns: new Concerns(clock),
+      hasWindow: true,
+      send: async (_delivery, isFirst) => {
+        if (!isFirst) repeatedCount += 1;
+        await sleep(clock, isFirst ? 0 : 5000);
+        throw busy;
+      },
+    });
+    const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
+    for (let left = 1000; left > 0; left -= 1) queue.add(new Delivery(event, undefined, Infinity, () => undefined));
+    await clock.runAsync(1000);
+    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
   });
 
   it('repeats only a few refused events with a window, and more when they are taken', async () => {

@@ -6,11 +6,13 @@ import {
   toPublishedTopic,
   toTenantBus,
 } from '../../../cluster/access/tenant-bus.js';
+import type { CancelToken } from '../../../core/cancel.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
 import { meterDeliveries } from '../quota/metered-deliveries.js';
+import { tenantRequestsOf } from '../quota/tenant-requests.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 
@@ -24,7 +26,9 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
     bus: meterDeliveries(toTenantBus(bus, tenant), clock, tenant),
     clock,
     logger,
-    services: toTenantServices(services, tenant, access),
+    services: toTenantServices(services, tenant, access, (url, cancel, send) =>
+      tenantRequestsOf(clock).run(tenant, toOrigin(url) ?? '', cancel, send),
+    ),
     sinks: sinks && toTenantSinks(sinks, tenant),
     isPlain,
     isStrict,
@@ -53,11 +57,14 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   };
 }
 
+type LimitRequest = <Answer>(url: string, cancel: CancelToken, send: () => Promise<Answer>) => Promise<Answer>;
+
 /** The services with the guards of a tenant. */
 export function toTenantServices(
   services: RuleServices,
   tenant: string,
   access: Pick<Access, 'findTenant'>,
+  limit: LimitRequest = (_url, _cancel, send) => send(),
 ): RuleServices {
   const checkOrigin = (url: string): void => {
     if (isAllowedOrigin(access.findTenant(tenant)?.allowedOrigins ?? [], url)) return;
@@ -76,11 +83,11 @@ export function toTenantServices(
       checkOrigin(request.url);
       // The header would choose another site of an allowed server.
       if ('host' in request.headers) refuse('set the header host');
-      return services.fetch(request, cancel);
+      return limit(request.url, cancel, () => services.fetch(request, cancel));
     },
     sendMail: async (mail, cancel) => {
       checkOrigin(mail.server);
-      return services.sendMail(mail, cancel);
+      return limit(mail.server, cancel, () => services.sendMail(mail, cancel));
     },
     createId: () => services.createId(),
     get onStep() {

@@ -13,6 +13,9 @@ const parts = {
   repeats: [1 / 16, 'keys of every'],
 } as const;
 
+/** More than a healthy load has open at once. */
+const keepingMax = 8192;
+
 /** What the rules of a tenant use memory for. */
 export type MemoryPart = keyof typeof parts;
 
@@ -66,6 +69,8 @@ export class TenantQuota {
   readonly idTables: SharedTables<Promise<void> | undefined> = new SharedTables(this.ids, 0.5);
   /** The heap of keys that are decoded until their next write. */
   decodedBytes: number = 0;
+  /** The acknowledged events of rules without state whose outputs are not stored yet. */
+  keepingCount: number = 0;
   /** The node sets it before a rule runs. */
   findBytesMax: () => number = () => Infinity;
 
@@ -82,6 +87,11 @@ export class TenantQuota {
 
   get accounts(): readonly MemoryAccount[] {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
+  }
+
+  /** True if a rule whose outputs wait already should make few further ones. */
+  get hasManyOutputs(): boolean {
+    return this.keepingCount >= keepingMax;
   }
 
   /** True if a rule whose steps wait already should begin no further ones. */

@@ -1,7 +1,8 @@
 import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
 import type { RuleOutput } from '../api/rule-services.js';
 import type { FileField } from '../fields/file-field.js';
-import { KeptOutputs, type StepTarget } from '../kept-outputs.js';
+import { KeptOutputs } from '../kept-outputs.js';
+import type { StepTarget } from '../step-retries.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
 

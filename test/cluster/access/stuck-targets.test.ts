@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { CancelSource } from '../../../src/core/cancel.js';
+import { Pending } from '../../../src/core/pending.js';
+import { ClusterError } from '../../../src/core/errors.js';
+import { KeptOutputs } from '../../../src/features/rules/kept-outputs.js';
+import { serverRequestsMax, TenantRequests } from '../../../src/features/rules/quota/tenant-requests.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+describe('thousands of steps that wait for a full stream', () => {
+  const full = new ClusterError('disk-full', 'the stream is full');
+
+  function send(clock: Simulator, tenant: string, count: number, append: () => Promise<unknown>) {
+    const cancel = new CancelSource();
+    const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => true };
+    const outputs = new KeptOutputs({ sinks, clock, cancel, tenant, refused: assert.ifError });
+    const firsts = numbers(count).map(() => outputs.send({ kind: 'stream', name: 'full' }, append));
+    return { cancel, kept: Promise.allSettled(firsts).then(() => outputs.kept()) };
+  }
+
+  it('are repeated a few at a time, and all go on soon when it has capacity', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let [isFull, refusedCount, storedCount] = [true, 0, 0];
+    const { kept } = send(clock, 'acme', 3000, async () => {
+      if (!isFull) return (storedCount += 1);
+      refusedCount += 1;
+      throw full;
+    });
+    await clock.runAsync(5000);
+    assert.ok(refusedCount < 3000 + 1000, `${refusedCount} attempts`);
+    isFull = false;
+    await clock.runAsync(1000);
+    assert.deepEqual([storedCount, await kept], [3000, true]);
+  });
+
+  it('hold back no stream of the same name in another tenant, and end with their rule', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const stuck = send(clock, 'acme', 3000, () => Promise.reject(full));
+    await clock.runAsync(100);
+    let tryCount = 0;
+    send(clock, 'zeta', 1, () => ((tryCount += 1) === 1 ? Promise.reject(full) : Promise.resolve()));
+    await clock.runAsync(600);
+    assert.equal(tryCount, 2);
+    stuck.cancel.cancel();
+    assert.equal(await stuck.kept, false);
+  });
+});
+
+describe('the requests of the rules of a tenant to a server that hangs', () => {
+  it('wait in their order, hold back no other server, and go on over many turns', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const [requests, answer, cancel, stop] = [
+      new TenantRequests(clock),
+      new Pending(),
+      new CancelSource(),
+      new CancelSource(),
+    ];
+    const sent: unknown[] = [];
+    let [endedCount, inTurn, turnMax] = [0, 0, 0];
+    const run = async (origin: string, id: unknown, token = cancel): Promise<void> => {
+      await requests.run('acme', origin, token, () => (sent.push(id), answer.promise));
+      if (inTurn === 0) clock.afterTurn(() => (inTurn = 0));
+      turnMax = Math.max(turnMax, (inTurn += 1));
+      endedCount += 1;
+    };
+    for (const id of numbers(1000)) void run('http://one', id);
+    void run('http://two', 'other');
+    const stopped = assert.rejects(run('http://one', 'stopped', stop), { code: 'cancelled' });
+    await clock.runAsync(1000);
+    assert.deepEqual(sent, [...numbers(serverRequestsMax), 'other']);
+    stop.cancel();
+    await stopped;
+    answer.resolve();
+    await clock.runAsync(1000);
+    assert.deepEqual([endedCount, sent.filter((id) => id !== 'other')], [1001, numbers(1000)]);
+    assert.ok(turnMax <= 50, `${turnMax} answers in one turn`);
+  });
+});
