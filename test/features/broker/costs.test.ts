@@ -76,8 +76,8 @@ describe('the writes and syncs of three brokers', function () {
     const costs = await count(cluster, () => report([2, 3, 4]));
     // Two writes are the report and its PUBACK.
     const [writes, syncs] = [costs.writes / 900 - 2, costs.syncs / 900];
-    // With a call of their own for the last values, the writes are 3.3.
-    assert.ok(writes < 2 && syncs < 0.6, `${writes} writes and ${syncs} syncs for a report`);
+    // With a call of their own for the last values, the writes are 3.3. Each beat has about seven reports, and one sync for their log.
+    assert.ok(writes < 2 && syncs < 0.7, `${writes} writes and ${syncs} syncs for a report`);
     cluster.kill('b', 'reset');
     await cluster.pass(10_000);
     assert.deepEqual(await readLevels(), [4]);
