@@ -45,11 +45,12 @@ export class LeftSessions {
   }
 
   async #tryEach(servers: readonly number[], active: number, link: CancelToken): Promise<void> {
-    for (const server of servers) await this.#inTurn(() => this.#try(server, active, link));
+    for (const server of servers) {
+      await this.#inTurn(async () => (link.cancelled ? undefined : this.#try(server, active, link)));
+    }
   }
 
   async #try(left: number, active: number, link: CancelToken): Promise<void> {
-    if (link.cancelled) return;
     const { clock, logger, name: bridge } = this.#parts;
     const { servers, connectTimeoutMs, secrets } = this.#file;
     const facts = { bridge, server: servers[left]?.label };

@@ -70,7 +70,7 @@ export class ServerLinks {
   readonly #stopped = new CancelSource();
   readonly #effects: FailoverEffects = {
     connect: (server) => void this.#connect(server),
-    probe: (server) => void this.#inTurn(() => this.#probe(server)),
+    probe: (server) => void this.#inTurn(async () => (this.#stopped.cancelled ? undefined : this.#probe(server))),
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
@@ -228,7 +228,6 @@ export class ServerLinks {
   }
 
   async #probe(index: number): Promise<void> {
-    if (this.#stopped.cancelled) return;
     const { connector, connectTimeoutMs, secrets } = this.#file;
     const { clock } = this.#parts;
     const cancel = new CancelSource();

@@ -4,7 +4,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
-import { stepRetriesOf, type StepTarget } from './step-retries.js';
+import { joinRetries, type RetryPlace, type StepTarget } from './step-retries.js';
 
 /** Steps copy a message with all its fields, so this one reaches each of them. */
 const outputsKey = Symbol('kept outputs');
@@ -91,24 +91,23 @@ export class KeptOutputs {
   }
 
   async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
-    const { clock, cancel, tenant, openSteps } = this.#deps;
+    const { clock, cancel, openSteps } = this.#deps;
     const step = { target, sinceMs: clock.now(), isFull: false };
     openSteps?.add(step);
+    let place: RetryPlace | undefined;
     try {
       for (let running = first; ; running = attempt()) {
         const [result] = await Promise.allSettled([running]);
-        if (result.status === 'fulfilled') {
-          if (running !== first) stepRetriesOf(clock).succeeded({ ...target, tenant });
-          return true;
-        }
+        if (result.status === 'fulfilled') return true;
         const error = ClusterError.from(result.reason, 'internal');
         if (!this.#passes(target, error)) return true;
         step.isFull = error.code === 'disk-full';
-        if (!cancel.cancelled) await stepRetriesOf(clock).wait({ ...target, tenant }, cancel);
+        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait();
         if (cancel.cancelled) return false;
       }
     } finally {
       openSteps?.delete(step);
+      place?.leave();
     }
   }
 

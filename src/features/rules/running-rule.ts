@@ -47,8 +47,8 @@ type Take = EventGateDeps['take'];
 
 /** A step that has waited this long does not wait for a failover. */
 const stepStuckMs = 10_000;
-/** A rule may have so many events with open outputs, whatever the other rules of its tenant have. */
-const fewOutputs = 16;
+/** A rule that has stored no output for this long is one of those for which many outputs of its tenant wait. */
+const outputsStuckMs = 1000;
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -78,6 +78,8 @@ export class RunningRule {
   #unlisted: Promise<unknown> | undefined;
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
   #keepingCount = 0;
+  /** When one of them has ended, or the first has begun. */
+  #keptAtMs = 0;
   #run: RunActions = () => undefined;
   /** Once it is made it stays through all versions, because it may hold events. These run the last version without state. */
   #waiting: WaitingEvents | undefined;
@@ -474,11 +476,16 @@ export class RunningRule {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
     const isBusy = this.#running.size >= concurrencyMax;
-    const keepingMax = this.#quota?.hasManyOutputs === true ? Math.min(queueMax, fewOutputs) : queueMax;
-    if (!isBusy && this.#keepingCount < keepingMax * findFillMax(headers)) return;
+    if (!isBusy && this.#keepingCount < queueMax * findFillMax(headers) && !this.#addsToStuckOutputs(headers)) return;
     // A queue that refuses must hold the devices back, and no backlog may hide that.
     const details = { isBackpressure: !isBusy || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
+  }
+
+  /** The outputs of other rules pass, or rules that feed each other could wait for ever. */
+  #addsToStuckOutputs(headers: RuleEvent['headers']): boolean {
+    if (this.#quota?.hasManyOutputs !== true || this.#keepingCount === 0 || findFillMax(headers) > 1) return false;
+    return this.#deps.clock.now() - this.#keptAtMs >= outputsStuckMs;
   }
 
   /** For a rule whose actions send all at once. The acknowledgement waits until that is kept. */
@@ -495,6 +502,7 @@ export class RunningRule {
   }
 
   #countKeeping(change: number): void {
+    if (change < 0 || this.#keepingCount === 0) this.#keptAtMs = this.#deps.clock.now();
     this.#keepingCount += change;
     if (this.#quota !== undefined) this.#quota.keepingCount += change;
   }

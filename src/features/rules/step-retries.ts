@@ -10,74 +10,97 @@ export interface StepTarget {
   readonly name: string;
 }
 
-/** Each tenant has its own names. */
-type OwnedTarget = StepTarget & { readonly tenant: string | undefined };
+/** The place of a step among those that wait for one target. It keeps the place through its attempts, so that older steps are stored first. */
+export interface RetryPlace {
+  /** Resolves when the step should try again, or is cancelled. */
+  wait(): Promise<void>;
+  /** It MUST be called once, at the end of the step. */
+  leave(): void;
+}
+
+interface Waiting {
+  readonly cancel: CancelToken;
+  /** Not set during an attempt. */
+  proceed: (() => void) | undefined;
+}
 
 const retryMs = 500;
 /** The steps that a target gets again after each `retryMs`. */
 const retriesAtOnce = 64;
 
 /**
- * The steps that wait for a stream or bridge that is full or away. Only a few try again, and each success lets two more go on. Thousands of failures
- * in each round would hold the node for as long as the target is stuck.
+ * The steps that wait for a stream or bridge that is full or away. Only the oldest try again, and each that ends lets two more go on. Thousands of
+ * failures in each round would hold the node for as long as the target is stuck.
  */
-export class StepRetries {
+class RetryQueue {
   readonly #clock: Clock;
-  /** A target has a timer for as long as it has a set. */
-  readonly #waiting = new Map<string, Set<() => void>>();
+  readonly #tenant: string | undefined;
+  readonly #onEmpty: () => void;
+  readonly #steps = new Set<Waiting>();
+  /** The steps that have had no attempt in this round. */
+  #rest: Iterator<Waiting> | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, tenant: string | undefined, onEmpty: () => void) {
     this.#clock = clock;
+    this.#tenant = tenant;
+    this.#onEmpty = onEmpty;
+    this.#plan();
   }
 
-  /** Resolves when the step should try again, or is cancelled. */
-  wait(target: OwnedTarget, cancel: CancelToken): Promise<void> {
-    const steps = this.#waiting.get(toId(target)) ?? this.#open(target);
-    return new Promise((resolve) => {
-      const proceed = (): void => {
-        steps.delete(proceed);
-        unlisten();
-        resolve();
-      };
-      steps.add(proceed);
-      const unlisten = cancel.listen(proceed);
+  join(cancel: CancelToken): RetryPlace {
+    const step: Waiting = { cancel, proceed: undefined };
+    this.#steps.add(step);
+    return {
+      wait: () => new Promise((resolve) => void (step.proceed = resolve)),
+      leave: () => {
+        this.#steps.delete(step);
+        if (!cancel.cancelled) this.#release(2);
+      },
+    };
+  }
+
+  #plan(): void {
+    setSharedTimer(this.#clock, after(this.#clock.now(), retryMs), () => {
+      if (this.#steps.size === 0) return this.#onEmpty();
+      for (const step of this.#steps) if (step.cancel.cancelled) this.#wake(step);
+      this.#rest = this.#steps.values();
+      this.#release(retriesAtOnce);
+      return this.#plan();
     });
   }
 
-  /** The target has taken a step that had waited. */
-  succeeded(target: OwnedTarget): void {
-    this.#release(target, 2);
-  }
-
-  #open(target: OwnedTarget): Set<() => void> {
-    const steps = new Set<() => void>();
-    const plan = (): void => void setSharedTimer(this.#clock, after(this.#clock.now(), retryMs), tick);
-    const tick = (): void => {
-      this.#release(target, retriesAtOnce);
-      if (steps.size > 0) plan();
-      else this.#waiting.delete(toId(target));
-    };
-    this.#waiting.set(toId(target), steps);
-    plan();
-    return steps;
-  }
-
-  #release(target: OwnedTarget, count: number): void {
-    const steps = this.#waiting.get(toId(target)) ?? new Set();
-    const [tenant, turns] = [target.tenant, tenantTurnsOf(this.#clock)];
-    let left = count;
-    for (const proceed of steps) {
-      if ((left -= 1) < 0) break;
-      steps.delete(proceed);
-      if (tenant === undefined) proceed();
-      else void turns.awaitTurn(tenant, keptDeliveryWeight).then(proceed);
+  #release(count: number): void {
+    for (let left = count; left > 0;) {
+      const next = this.#rest?.next();
+      if (next?.done !== false) return;
+      if (this.#wake(next.value)) left -= 1;
     }
   }
+
+  /** Returns false if the step is in an attempt. */
+  #wake(step: Waiting): boolean {
+    const { proceed } = step;
+    if (proceed === undefined) return false;
+    step.proceed = undefined;
+    if (this.#tenant === undefined) proceed();
+    else void tenantTurnsOf(this.#clock).awaitTurn(this.#tenant, keptDeliveryWeight).then(proceed);
+    return true;
+  }
 }
 
-function toId({ tenant, kind, name }: OwnedTarget): string {
-  return `${kind} ${toClusterName(tenant, name)}`;
-}
+const queuesOf = perClock(() => new Map<string, RetryQueue>());
 
-/** Those of the node that has this clock. */
-export const stepRetriesOf: (clock: Clock) => StepRetries = perClock((clock) => new StepRetries(clock));
+/** Puts a step behind the others of this node that wait for its target. */
+export function joinRetries(
+  {
+    clock,
+    tenant,
+    cancel,
+  }: { readonly clock: Clock; readonly tenant: string | undefined; readonly cancel: CancelToken },
+  { kind, name }: StepTarget,
+): RetryPlace {
+  const [queues, id] = [queuesOf(clock), `${kind} ${toClusterName(tenant, name)}`];
+  const queue = queues.get(id) ?? new RetryQueue(clock, tenant, () => queues.delete(id));
+  queues.set(id, queue);
+  return queue.join(cancel);
+}

@@ -92,6 +92,8 @@ const windowMin = 4;
 /** A sink with a window that has taken nothing for so long gets its repetitions less often. */
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
+/** After its last refusal for lack of steps, a rule holds the senders back for so long. A sink that is stuck for another reason must not stop its whole tenant. */
+const holdMsMax = 1000;
 /** Longer than a burst or the takeover from a dead process, and so short that the events which wait can still be acknowledged. */
 const stuckAfterMs = 5000;
 /** Longer than a takeover. */
@@ -130,8 +132,9 @@ export class SinkQueue {
   /** Since the last repetitions. One without an answer must not count, or a node that is behind would get ever more of them. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
-  /** Set until no event waits for a repetition, or one waits for another reason. A stuck sink must not stop its whole tenant. */
+  /** Set until no event waits for a repetition, or for `holdMsMax`. */
   #endHold: (() => void) | undefined;
+  #busyAtMs = 0;
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
@@ -189,10 +192,8 @@ export class SinkQueue {
         () => this.#succeed(delivery, isFirst),
         (error: unknown) => this.#fail(delivery, error),
       );
-      if (sent !== undefined) return true;
-      [this.#lastError, this.#isRefusing] = [undefined, true];
-      this.#releaseSenders();
-      return false;
+      if (sent === undefined) [this.#lastError, this.#isRefusing] = [undefined, true];
+      return sent !== undefined;
     } catch (error) {
       return this.#fail(delivery, error);
     }
@@ -230,8 +231,10 @@ export class SinkQueue {
     if (!delivery.isLive) return false;
     this.#unsent.add(delivery);
     // More events would share the same steps, until none of them reaches all its rules in time.
-    if (isBusyRefusal(error)) this.#endHold ??= this.#deps.holdSenders?.();
-    else this.#releaseSenders();
+    if (isBusyRefusal(error)) {
+      this.#busyAtMs = this.#deps.clock.now();
+      this.#endHold ??= this.#deps.holdSenders?.();
+    }
     return false;
   }
 
@@ -281,6 +284,7 @@ export class SinkQueue {
   #tick(): void {
     const { id, clock, explain } = this.#deps;
     const nowMs = clock.now();
+    if (nowMs - this.#busyAtMs >= holdMsMax) this.#releaseSenders();
     if (this.#open.size === 0) return this.#tickIdle(nowMs);
     this.#waitedAtMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
@@ -289,8 +293,7 @@ export class SinkQueue {
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
-    const window = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
-    const sentMax = Math.min(window, tickRepetitionsMax);
+    const sentMax = this.#findSentMax();
     for (const delivery of open) {
       if (nowMs >= delivery.untilMs) {
         late ??= new ClusterError(
@@ -304,9 +307,17 @@ export class SinkQueue {
         else this.#unsent.add(delivery);
       }
     }
-    if (sentCount === 0) return;
+    if (sentCount > 0) this.#planResend(sentCount, nowMs);
+  }
+
+  #findSentMax(): number {
+    const window = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
+    return Math.min(window, tickRepetitionsMax);
+  }
+
+  #planResend(sentCount: number, nowMs: number): void {
+    const isStalled = this.#deps.hasWindow === true && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
-    const isStalled = this.#deps.hasWindow === true && nowMs - this.#stuckSinceMs >= stalledAfterMs;
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

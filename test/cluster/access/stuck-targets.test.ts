@@ -35,6 +35,26 @@ describe('thousands of steps that wait for a full stream', () => {
     assert.deepEqual([storedCount, await kept], [3000, true]);
   });
 
+  it('keep their order, and all end soon when the stream is removed', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => false };
+    const deps = { sinks, clock, cancel: new CancelSource(), tenant: undefined, refused: assert.ifError };
+    const outputs = new KeptOutputs(deps);
+    const ended: number[] = [];
+    let error = full;
+    const append = async (id: number): Promise<never> => {
+      if (error !== full) ended.push(id);
+      throw error;
+    };
+    await Promise.allSettled(
+      numbers(1000).map((id) => outputs.send({ kind: 'stream', name: 'full' }, () => append(id))),
+    );
+    await clock.runAsync(2200);
+    error = new ClusterError('not-found', 'there is no such stream');
+    await clock.runAsync(600);
+    assert.deepEqual(ended, numbers(1000));
+  });
+
   it('hold back no stream of the same name in another tenant, and end with their rule', async () => {
     const clock = new Simulator({ seed: 1 });
     const stuck = send(clock, 'acme', 3000, () => Promise.reject(full));
@@ -44,6 +64,7 @@ describe('thousands of steps that wait for a full stream', () => {
     await clock.runAsync(600);
     assert.equal(tryCount, 2);
     stuck.cancel.cancel();
+    await clock.runAsync(1000);
     assert.equal(await stuck.kept, false);
   });
 });

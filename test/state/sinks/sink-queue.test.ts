@@ -74,7 +74,7 @@ describe('the queue to a sink', () => {
     await clock.runAsync(1000);
     assert.equal(holdCount, 1);
     error = new ClusterError('overloaded', 'too many events wait for the actions of the rule');
-    await clock.runAsync(1000);
+    await clock.runAsync(1500);
     assert.equal(holdCount, 0);
   });
 

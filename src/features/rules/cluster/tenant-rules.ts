@@ -59,7 +59,7 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
 
 type LimitRequest = <Answer>(url: string, cancel: CancelToken, send: () => Promise<Answer>) => Promise<Answer>;
 
-/** The services with the guards of a tenant. */
+/** The services with the guards of a tenant. Receivers give no `limit`, so that no alarm waits behind the requests of rules. */
 export function toTenantServices(
   services: RuleServices,
   tenant: string,
@@ -70,6 +70,12 @@ export function toTenantServices(
     if (isAllowedOrigin(access.findTenant(tenant)?.allowedOrigins ?? [], url)) return;
     refuse(`reach ${toOrigin(url) ?? 'this address'}, unless the operator adds it to allowedOrigins`);
   };
+  // The operator may withdraw an origin while a request waits.
+  const sendIfAllowed: LimitRequest = (url, cancel, send) =>
+    limit(url, cancel, async () => {
+      checkOrigin(url);
+      return send();
+    });
   return {
     invoke: async () => refuse('call a service'),
     forward: async () => refuse('use a bridge'),
@@ -80,15 +86,11 @@ export function toTenantServices(
     // The keys of that map begin with the name that the rule has in the cluster.
     map: (name) => (name === repeatLimitMap ? services.map(name) : refuse('write a shared map')),
     fetch: async (request, cancel) => {
-      checkOrigin(request.url);
       // The header would choose another site of an allowed server.
       if ('host' in request.headers) refuse('set the header host');
-      return limit(request.url, cancel, () => services.fetch(request, cancel));
+      return sendIfAllowed(request.url, cancel, () => services.fetch(request, cancel));
     },
-    sendMail: async (mail, cancel) => {
-      checkOrigin(mail.server);
-      return limit(mail.server, cancel, () => services.sendMail(mail, cancel));
-    },
+    sendMail: (mail, cancel) => sendIfAllowed(mail.server, cancel, () => services.sendMail(mail, cancel)),
     createId: () => services.createId(),
     get onStep() {
       return services.onStep;

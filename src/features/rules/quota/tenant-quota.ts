@@ -89,7 +89,7 @@ export class TenantQuota {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
   }
 
-  /** True if a rule whose outputs wait already should make few further ones. */
+  /** True if a rule whose outputs wait already should make no further ones. */
   get hasManyOutputs(): boolean {
     return this.keepingCount >= keepingMax;
   }

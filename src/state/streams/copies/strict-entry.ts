@@ -105,9 +105,7 @@ export class StrictEntry {
     const { entry: found, revision } = await this.#readFor(given);
     const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
     const succession = given && proveByStop(row, entry, given);
-    if (succession !== undefined && (mustYield(row, entry, succession) || this.#isBeginning(row, entry, succession))) {
-      return undefined;
-    }
+    if (succession !== undefined && this.#yields(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
@@ -228,6 +226,10 @@ export class StrictEntry {
   async delete(id: string): Promise<void> {
     const { entry, revision } = await this.#read();
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
+  }
+
+  #yields(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
+    return mustYield(row, entry, succession) || this.#isBeginning(row, entry, succession);
   }
 
   /** True while another replica that has entered itself still has time to begin. Busy nodes would otherwise depose each other again and again. */
