@@ -105,8 +105,8 @@ const deliveriesMax = 100_000;
 /** The same for all sinks of a tenant together. A sink for which few events wait is not the cause, and takes further ones. */
 export const tenantDeliveriesMax = 50_000;
 const fewDeliveries = 100;
-/** The repetitions of one tick. It is one call to the leader of a stream. */
-const tickRepetitionsMax = 4096;
+/** The repetitions of one tick grow only with successes, because a refusal costs several times as much. */
+const tickRepetitions = { min: 1024, max: 4096 };
 
 /** Brings events to one sink. After a failure they wait, and are sent again in their order. */
 export class SinkQueue {
@@ -311,8 +311,8 @@ export class SinkQueue {
   }
 
   #findSentMax(): number {
-    const window = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
-    return Math.min(window, tickRepetitionsMax);
+    const sentMin = this.#deps.hasWindow === true ? windowMin : tickRepetitions.min;
+    return Math.min(Math.max(sentMin, 2 * this.#acceptedCount), tickRepetitions.max);
   }
 
   #planResend(sentCount: number, nowMs: number): void {

@@ -48,6 +48,8 @@ export class StreamLeader {
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
   #refusal: ClusterError | undefined;
+  /** Made once, because thousands of reports meet it at a time, and its stack would be most of their work. */
+  #atLimit: ClusterError | undefined;
   #measured: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
   #lastStored: Promise<void> | undefined;
   /** Set while an index is read: records wait for it, so that they keep their order. */
@@ -205,7 +207,7 @@ export class StreamLeader {
   checkCapacity(): void {
     if (this.hasCapacity()) return;
     const text = `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`;
-    throw new ClusterError('disk-full', text, { details: { reason: 'limit' } });
+    throw (this.#atLimit ??= new ClusterError('disk-full', text, { details: { reason: 'limit' } }));
   }
 
   hasCapacity(): boolean {

@@ -108,7 +108,7 @@ describe('the queue to a sink', () => {
     assert.deepEqual(codes, ['overloaded']);
     await clock.runAsync(3000);
     assert.equal(ofTenant.count, 0);
-    assert.ok(sentMax < 5000, `${sentMax} repetitions in one turn`);
+    assert.ok(sentMax < 1100, `${sentMax} repetitions in one turn`);
   });
 
   it('does not widen its window for repetitions that have no answer yet', async () => {
