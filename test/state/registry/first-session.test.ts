@@ -29,7 +29,7 @@ describe('a node that starts without its registry', () => {
     for (const state of ['connected', 'reconnected']) {
       backend.cutOff('a');
       await cluster.pass(30_000);
-      assert.match(concerns().join(), /^stopped registry: .*cut off/);
+      assert.match(concerns().join(), /^stopped registry: .*partitioned/);
       backend.reconnect('a');
       await cluster.until(() => node.registry.state === state);
       assert.deepEqual(concerns(), []);
@@ -38,7 +38,7 @@ describe('a node that starts without its registry', () => {
 
   it('fails with the cause', async () => {
     const { cluster, starting } = start('fail');
-    await assert.rejects(cluster.settle(starting), { code: 'unavailable', message: /cut off/ });
+    await assert.rejects(cluster.settle(starting), { code: 'unavailable', message: /partitioned/ });
   });
 
   it('waits until the registry answers', async () => {
