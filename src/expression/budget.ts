@@ -1,4 +1,5 @@
 import { Optional } from '@marcbachmann/cel-js';
+import { createBusyRefusal } from '../core/busy-refusal.js';
 import type { Clock } from '../core/clock.js';
 import { isBytes, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
@@ -108,7 +109,7 @@ export class Budget {
       if (!this.isLowFor(what)) return;
       this.#refusedAtMs[what] = nowMs;
     }
-    this.#busy ??= new ClusterError('overloaded', busyText);
+    this.#busy ??= createBusyRefusal();
     throw this.#busy;
   }
 
@@ -151,12 +152,6 @@ export class Budget {
   }
 }
 
-/** True for the refusal of `checkCapacity`. Other nodes send only its text. */
-export function isBusyRefusal({ code, message }: ClusterError): boolean {
-  return code === 'overloaded' && message.endsWith(busyText);
-}
-
-const busyText = 'the rules of the tenant are busy';
 const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
 const quotaIsUsed = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
 

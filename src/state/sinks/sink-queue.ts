@@ -1,9 +1,9 @@
+import { isBusyRefusal } from '../../core/busy-refusal.js';
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { type Live, LiveList } from '../../core/collections/live-list.js';
 import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
 import { findTenant } from '../../core/tenant-names.js';
 import { onGrid } from '../../core/time/grid.js';
-import { isBusyRefusal } from '../../expression/budget.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent } from './api.js';
 
