@@ -44,7 +44,7 @@ describe('the files for a deployment, read by their own tools', () => {
     skipWithout(this, ['promtool', '--version']);
     const [clock, metrics] = [new NodeClock(), new ProcessMetrics()];
     await real.start({}, { metrics });
-    new RpcMetrics(metrics).served('shop', 'order').latency.record(50);
+    new RpcMetrics(metrics).served('shop', 'order').latency?.record(50);
     const live = bytesToText(
       await mergeMetricLines(clock, await readMetricLines({ clock, metrics }, { processes: 1 })),
     );

@@ -45,14 +45,14 @@ export interface CallCounters {
   readonly failed: Counter;
   readonly retries: Counter;
   readonly deadlines: Counter;
-  readonly latency: Latency;
+  readonly latency: Latency | undefined;
 }
 
 /** Counters of one method that this node serves. */
 export interface ServedCounters {
   readonly served: Counter;
   readonly failed: Counter;
-  readonly latency: Latency;
+  readonly latency: Latency | undefined;
 }
 
 /** All metrics of calls. */

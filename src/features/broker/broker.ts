@@ -49,7 +49,7 @@ export interface BrokerDeps {
   readonly packetBytesMax: number;
   readonly counters: BrokerCounters;
   /** Times the acknowledgements of messages. */
-  readonly acknowledgements?: Latency;
+  readonly acknowledgements?: Latency | undefined;
   readonly concerns: Concerns;
   readonly otherNodes: OtherNodes;
   /** The option `copies` of the node. */

@@ -5,6 +5,7 @@
 import type { Counter, Gauge, MetricLabels, Metrics } from './api.js';
 import type { CounterReading } from './counter-metrics.js';
 import { Latency } from './latency.js';
+import { noMetrics } from './no-metrics.js';
 
 /** The labels of one series. */
 export type Labels<Label extends string> = Readonly<Record<Label, string>>;
@@ -42,7 +43,8 @@ export interface DeclaredGauge<Label extends string> {
 /** A histogram of durations in seconds. */
 export interface DeclaredHistogram<Label extends string> {
   /** Times operations for the series with these labels. Code that runs for each message keeps it. */
-  in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Latency;
+  /** `undefined` for a node without metrics, which then reads no clock for them. */
+  in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Latency | undefined;
 }
 
 /** The number of one series of a gauge. */
@@ -91,6 +93,9 @@ export function declareHistogram<Label extends string = never>(
     return keys.has(key) ? labels : Object.fromEntries(Object.keys(labels).map((label) => [label, '(others)']));
   };
   return {
-    in: (metrics, ...labels) => new Latency(() => metrics.histogram(name, help, limit(metrics, labels[0]), buckets)),
+    in: (metrics, ...labels) =>
+      metrics === noMetrics
+        ? undefined
+        : new Latency(() => metrics.histogram(name, help, limit(metrics, labels[0]), buckets)),
   };
 }

@@ -94,24 +94,24 @@ export class LogDisk implements WriterEffects {
   }
 
   async #sync(segment: WriterSegment): Promise<void> {
+    const { segments, shared, options } = this.#log;
+    const place = shared.gate.enter(options.priority);
+    if (place !== undefined) await place;
     try {
-      await this.#log.shared.gate.run(this.#log.options.priority, async () => {
-        const { segments } = this.#log;
-        const file = await segments.writable(segment.name);
-        const [isRemoved] = await Promise.all([this.#seemsRemoved(segment, file), this.#syncTimed(file)]);
-        if (isRemoved) await this.#checkName(segment);
-        if (!this.#unnamed.has(segment)) return;
-        if (segment.replaces) await segments.publish(segment.name);
-        await segments.syncNames();
-        segment.replaces = false;
-        segments.noteSynced(segment.name);
-      });
+      const file = await segments.writable(segment.name);
+      // If the file system cannot tell, the names decide.
+      const seemsRemoved = segment === this.#misjudged ? undefined : file.isRemoved().catch(() => true);
+      await this.#syncTimed(file);
+      if (await seemsRemoved) await this.#checkName(segment);
+      if (this.#unnamed.has(segment)) await this.#syncName(segment);
     } catch (cause) {
+      shared.gate.leave();
       this.#events.syncFailed(this.#toFault('syncing a log failed', cause));
       return;
     }
-    this.#log.shared.metrics.syncs.add();
-    if (this.#unnamed.delete(segment)) this.#log.segments.removeReplaced();
+    shared.gate.leave();
+    shared.metrics.syncs.add();
+    if (this.#unnamed.delete(segment)) segments.removeReplaced();
     this.#events.synced();
   }
 
@@ -123,15 +123,18 @@ export class LogDisk implements WriterEffects {
       await file.sync();
     } finally {
       const durationMs = clock.now() - begunAt;
-      metrics.syncLatency.record(durationMs);
+      metrics.syncLatency?.record(durationMs);
       // A busy process sees the end of a sync late. That is no fault of its disk, and a handover would only add work.
       disk.noteSync(durationMs - ((clock.busyMs?.() ?? 0) - busyBeforeMs));
     }
   }
 
-  /** If the file system cannot tell, the names decide. */
-  async #seemsRemoved(segment: WriterSegment, file: OpenFile): Promise<boolean> {
-    return segment !== this.#misjudged && (await file.isRemoved().catch(() => true));
+  async #syncName(segment: WriterSegment): Promise<void> {
+    const { segments } = this.#log;
+    if (segment.replaces) await segments.publish(segment.name);
+    await segments.syncNames();
+    segment.replaces = false;
+    segments.noteSynced(segment.name);
   }
 
   /** A sync of a deleted file succeeds, and keeps nothing. Retention may have deleted it, which is no fault. */

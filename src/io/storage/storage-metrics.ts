@@ -29,7 +29,7 @@ const storageMetrics = {
 export class StorageMetrics {
   readonly writtenBytes: Counter;
   readonly syncs: Counter;
-  readonly syncLatency: Latency;
+  readonly syncLatency: Latency | undefined;
   readonly faults: Counter;
   readonly lostRecords: Counter;
   readonly cutEnds: Counter;

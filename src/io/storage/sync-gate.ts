@@ -8,15 +8,26 @@ export class SyncGate {
 
   /** Runs the work as soon as there is a place. */
   async run(priority: 'high' | 'normal', work: () => Promise<void>): Promise<void> {
-    const isHigh = priority === 'high';
-    if (this.#hasPlace(isHigh)) this.#running += 1;
-    else await new Promise<void>((enter) => this.#waiting.push({ isHigh, enter }));
+    const place = this.enter(priority);
+    if (place !== undefined) await place;
     try {
       await work();
     } finally {
-      this.#running -= 1;
-      this.#admit();
+      this.leave();
     }
+  }
+
+  /** Takes a place, at once or when the result resolves. The caller MUST call `leave` after that. */
+  enter(priority: 'high' | 'normal'): Promise<void> | undefined {
+    const isHigh = priority === 'high';
+    if (!this.#hasPlace(isHigh)) return new Promise((enter) => this.#waiting.push({ isHigh, enter }));
+    this.#running += 1;
+    return undefined;
+  }
+
+  leave(): void {
+    this.#running -= 1;
+    this.#admit();
   }
 
   #hasPlace(isHigh: boolean): boolean {

@@ -17,7 +17,7 @@ function readBuckets(metrics: ProcessMetrics): readonly number[] {
 describe('a histogram of latency', () => {
   it('appears with its first measurement, in seconds, which counts once', () => {
     const [clock, metrics] = [new Simulator({ seed: 1 }), new ProcessMetrics()];
-    const timing = declared.in(metrics, { kind: 'a' }).begin(clock);
+    const timing = declared.in(metrics, { kind: 'a' })?.begin(clock);
     clock.run(50);
     assert.equal(metrics.toPrometheusText(), '');
     timing?.end();
@@ -29,12 +29,12 @@ describe('a histogram of latency', () => {
   it('times a sample of a burst, gives it its whole weight, and times each operation after it', () => {
     const [clock, metrics] = [new Simulator({ seed: 1 }), new ProcessMetrics()];
     const latency = declared.in(metrics, { kind: 'a' });
-    const timed = Array.from({ length: 6230 }, () => latency.begin(clock)).filter((one) => one !== undefined);
+    const timed = Array.from({ length: 6230 }, () => latency?.begin(clock)).filter((one) => one !== undefined);
     assert.equal(timed.length, 200);
     for (const timing of timed) timing.end();
     clock.run(100);
     for (let count = 0; count < 5; count += 1) {
-      const timing = latency.begin(clock);
+      const timing = latency?.begin(clock);
       clock.run(50);
       timing?.end();
     }
@@ -46,13 +46,13 @@ describe('a histogram of latency', () => {
     new Latency(() => ({ observe: (...values) => calls.push(values) })).record(50, 2);
     assert.deepEqual(calls, [[0.05], [0.05]]);
     const metrics = new ProcessMetrics();
-    declared.in(metrics, { kind: 'a' }).record(50, 2);
+    declared.in(metrics, { kind: 'a' })?.record(50, 2);
     assert.match(metrics.toPrometheusText(), /_sum\{kind="a"\} 0\.1\n/);
   });
 
   it('has 50 series of its own, and one for all others', () => {
     const metrics = new ProcessMetrics();
-    for (let at = 0; at < 4000; at += 1) declared.in(metrics, { kind: `k${at % 2000}` }).record(1);
+    for (let at = 0; at < 4000; at += 1) declared.in(metrics, { kind: `k${at % 2000}` })?.record(1);
     assert.deepEqual(
       ['k49', 'k50', '(others)'].map((kind) => metrics.find(name, { kind })),
       [2, undefined, 3900],
@@ -61,7 +61,7 @@ describe('a histogram of latency', () => {
 
   it('has a series for each process, below one description', async () => {
     const [clock, metrics] = [new NodeClock(), new ProcessMetrics()];
-    declared.in(metrics, { kind: 'a' }).record(50);
+    declared.in(metrics, { kind: 'a' })?.record(50);
     const lines = await Promise.all(
       [1, 2].map((process) => readMetricLines({ clock, metrics }, { process, processes: 2 })),
     );

@@ -71,7 +71,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     });
     const { shared, retry, kind } = this.#method;
     shared.counters.calls.add();
-    if (kind === 'call') this.#timing = shared.counters.latency.begin(shared.clock, this.#begunAt);
+    if (kind === 'call') this.#timing = shared.counters.latency?.begin(shared.clock, this.#begunAt);
     (this.#plan.queue ?? new CallQueue(shared)).add(this);
     this.#plan.abort?.start((reason) => this.#giveUp(cancelledError(reason), false));
     retry.earn();

@@ -35,7 +35,7 @@ export interface ServedMethod {
   readonly prepare?: Preparation | undefined;
   readonly served: Counter;
   readonly failed: Counter;
-  readonly latency?: Latency;
+  readonly latency?: Latency | undefined;
 }
 
 /** One registration of a service at this node. */

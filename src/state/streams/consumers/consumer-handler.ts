@@ -57,7 +57,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #bus: NodeStreamParts['bus'];
   readonly #logger: Logger;
   readonly #clock: NodeStreamParts['clock'];
-  readonly #latency: Latency;
+  readonly #latency: Latency | undefined;
   readonly #fields: { readonly stream: string; readonly consumer: string };
   readonly #running: RunningConsumers | undefined;
   readonly #heapBytesMax: number;
@@ -110,7 +110,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       this.#settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
       return;
     }
-    const timing = this.#latency.begin(this.#clock);
+    const timing = this.#latency?.begin(this.#clock);
     try {
       // Before the handler can change the value. Bytes lie outside of the heap.
       const isLight = valueBytes < weighedBytesMin || event.value instanceof Uint8Array;
