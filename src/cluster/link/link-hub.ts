@@ -33,6 +33,8 @@ import { findKind, helloByte, kindBytes } from './stream-kinds.js';
 export class LinkHub implements LinkOwner {
   readonly self: NodeId;
   readonly metrics: LinkMetrics;
+  /** How many wait for the end of a stream. Without them nobody hears of each read and write. */
+  drainCount = 0;
   readonly #deps: LinkHubDeps;
   readonly #options: LinkOptions;
   readonly #events: HubEvents;
@@ -161,7 +163,7 @@ export class LinkHub implements LinkOwner {
   }
 
   onMoved(): void {
-    this.#events.onMoved();
+    if (this.drainCount > 0) this.#events.onMoved();
   }
 
   onTick(link: RsocketLink): void {

@@ -2,21 +2,24 @@ import type { Clock } from '../../core/clock.js';
 import { Listeners } from '../../core/listeners.js';
 import { waitUntil } from '../../core/time/waiting.js';
 import type { StreamKind } from './api.js';
+import type { LinkHub } from './link-hub.js';
+
+type DrainedHub = Pick<LinkHub, 'drainCount' | 'streamCount'>;
 
 /** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */
 export class StreamDrain {
   readonly #clock: Clock;
-  readonly #isIdle: (kinds: readonly StreamKind[]) => boolean;
+  readonly #hub: DrainedHub;
   readonly #waiting = new Listeners<void>();
 
-  constructor(clock: Clock, isIdle: (kinds: readonly StreamKind[]) => boolean) {
+  constructor(clock: Clock, hub: DrainedHub) {
     this.#clock = clock;
-    this.#isIdle = isIdle;
+    this.#hub = hub;
   }
 
   /** Resolves true when no stream of these kinds is open, false after `timeoutMs`. */
   wait(timeoutMs: number, kinds: readonly StreamKind[]): Promise<boolean> {
-    return this.#until(() => this.#isIdle(kinds), timeoutMs);
+    return this.#until(() => this.#hub.streamCount(kinds) === 0, timeoutMs);
   }
 
   /** Resolves true when the condition holds, or false after the longest time that a connection takes to end. */
@@ -29,7 +32,12 @@ export class StreamDrain {
   }
 
   async #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
+    this.#hub.drainCount += 1;
+    try {
+      return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
+    } finally {
+      this.#hub.drainCount -= 1;
+    }
   }
 }
 

@@ -13,6 +13,8 @@ export class InstanceDirectory {
   /** Instances by service, then by node and instance id. */
   readonly #services = new Map<string, Map<string, ServiceInstance>>();
   readonly #unlisten: Unlisten;
+  /** Grows with each instance that comes or goes, before a listener hears of it. */
+  changeCount = 0;
   readonly #malformed: () => void;
 
   /** `malformed` is called for each entry of another node that cannot be read. */
@@ -98,6 +100,7 @@ export class InstanceDirectory {
     this.#take(name, key);
     const instances = this.#services.get(name) ?? new Map<string, ServiceInstance>();
     this.#services.set(name, instances.set(key, instance));
+    this.changeCount += 1;
     this.#listeners.tell({ kind: 'added', instance });
   }
 
@@ -107,6 +110,7 @@ export class InstanceDirectory {
     if (instances === undefined || instance === undefined) return;
     instances.delete(key);
     if (instances.size === 0) this.#services.delete(service);
+    this.changeCount += 1;
     this.#listeners.tell({ kind: 'removed', instance });
   }
 }

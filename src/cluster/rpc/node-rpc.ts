@@ -100,6 +100,11 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #scope: CallScope;
   readonly #table: SharedTable;
   readonly #directory: InstanceDirectory;
+  /** Features ask for the instances of their contract for each batch that they send. */
+  readonly #usable = new WeakMap<
+    ServiceContract,
+    { readonly changeCount: number; readonly instances: readonly ServiceInstance[] }
+  >();
   readonly #server: RpcServer;
   readonly #serving: ServingContext;
   readonly #calling: CallingContext;
@@ -249,9 +254,14 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   instances(service?: ServiceContract | string): readonly ServiceInstance[] {
+    const { changeCount } = this.#directory;
+    const known = typeof service === 'object' ? this.#usable.get(service) : undefined;
+    if (known?.changeCount === changeCount) return known.instances.slice();
     if (service !== undefined) checkService(service);
     if (typeof service !== 'object') return this.#directory.instances(service);
-    return this.#directory.instances(service.name).filter((instance) => isUsable(service, instance));
+    const instances = this.#directory.instances(service.name).filter((instance) => isUsable(service, instance));
+    this.#usable.set(service, { changeCount, instances });
+    return instances.slice();
   }
 
   instances$(service: ServiceContract | string): Observable<InstanceEvent> {

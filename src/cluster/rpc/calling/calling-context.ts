@@ -15,7 +15,7 @@ import type { CallScope } from '../call-scope.js';
 import { withoutMeta } from '../context-meta.js';
 import type { LinkValues } from '../link-values.js';
 import type { NodeContexts } from '../node-contexts.js';
-import type { ActiveCall, CallQueue } from './call-queue.js';
+import { type ActiveCall, CallQueue } from './call-queue.js';
 import type { LiveList } from '../../../core/collections/live-list.js';
 import type { ServerEnd } from '../remote-error.js';
 import type { CallCounters } from '../rpc-metrics.js';
@@ -69,6 +69,8 @@ export interface ClientMethod {
   readonly timeoutMs: number;
   /** The plan of a call without options that is not made inside a handler. */
   readonly plain: CallPlan;
+  /** The queue for the last other timeout of such a call. A caller mostly gives the same one again. */
+  timed?: Pick<CallPlan, 'timeoutMs' | 'queue'>;
   readonly shared: CallingContext;
 }
 
@@ -140,15 +142,21 @@ function planBelow(
   return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
 }
 
-function planOf({ plain }: ClientMethod, options: CallOptions): CallPlan {
+function planOf(method: ClientMethod, options: CallOptions): CallPlan {
+  const { plain } = method;
   if (options === plain.options) return plain;
-  const { timeoutMs, depth, headers, queue } = plain;
+  const { timeoutMs = plain.timeoutMs } = options;
+  if (timeoutMs !== plain.timeoutMs && timeoutMs !== method.timed?.timeoutMs) {
+    method.timed = { timeoutMs, queue: new CallQueue(method.shared) };
+  }
+  const { depth, headers } = plain;
+  const queue = timeoutMs === plain.timeoutMs ? plain.queue : method.timed?.queue;
   return { options, timeoutMs, depth, headers, queue, abort: undefined };
 }
 
-/** Says whether a call has no option that changes its plan, and no trace to carry. */
+/** Says whether a call has no option but a timeout that changes its plan, and no trace to carry. */
 function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: CallOptions): boolean {
-  if (timeoutMs !== undefined || signal !== undefined || headers !== undefined) return false;
+  if ((timeoutMs !== undefined && !(timeoutMs > 0)) || signal !== undefined || headers !== undefined) return false;
   return shared.scope.inject(undefined) === undefined;
 }
 

@@ -48,6 +48,8 @@ export class TargetPool {
   #reachable: readonly Target[] = [];
   /** Those of them that a call without a filter may use. */
   #near: readonly Target[] = [];
+  /** The same for a call that only names a node, as most calls of built-in services do. */
+  readonly #atNode = new Map<string, readonly Target[]>();
   #revision = -1;
 
   constructor(context: PoolContext, parts: PoolParts) {
@@ -63,9 +65,7 @@ export class TargetPool {
 
   /** Chooses the instance for a call, or returns why there is none. One of `excluded` is chosen only when there is no other. */
   choose(options: CallOptions, strategy: Select, now: MonotonicMs, excluded: readonly Target[]): Target | ClusterError {
-    let candidates = this.reachable;
-    if (isFiltered(options)) candidates = this.#prefer(candidates.filter((target) => matches(target, options)));
-    else candidates = this.#near;
+    let candidates = this.#findCandidates(options);
     if (candidates.length === 0) return this.findReason(options);
     if (options.idempotencyKey !== undefined) {
       candidates = candidates.filter(knowsKeys);
@@ -119,6 +119,17 @@ export class TargetPool {
     return new ClusterError('incompatible', `${name} is served with another contract: ${whys[0]}`, { details: whys });
   }
 
+  #findCandidates(options: CallOptions): readonly Target[] {
+    const { reachable } = this;
+    const { node, instanceId, tags } = options;
+    const isKept = instanceId === undefined && tags === undefined;
+    const known = isKept ? (node === undefined ? this.#near : this.#atNode.get(node)) : undefined;
+    if (known !== undefined) return known;
+    const found = this.#prefer(reachable.filter((target) => matches(target, options)));
+    if (isKept && node !== undefined && found.length > 0) this.#atNode.set(node, found);
+    return found;
+  }
+
   #chooseBy(select: Exclude<Select, string>, candidates: readonly Target[]): Target | ClusterError {
     const { name } = this.#parts.wanted;
     try {
@@ -145,6 +156,7 @@ export class TargetPool {
     for (const target of this.#targets.values()) if (!target.isLocal) this.#context.refresh(target);
     this.#reachable = [...this.#targets.values()].filter((target) => target.reachable);
     this.#near = this.#prefer(this.#reachable);
+    this.#atNode.clear();
   }
 
   /** A node that stops calls the program's own instances only if there are no others. */
@@ -178,10 +190,6 @@ function knowsKeys({ instance, isLocal, link }: Target): boolean {
 function hasClosed(targets: readonly Target[], now: MonotonicMs): boolean {
   for (const target of targets) if (!target.isOpen(now)) return true;
   return false;
-}
-
-function isFiltered(options: CallOptions): boolean {
-  return options.node !== undefined || options.instanceId !== undefined || options.tags !== undefined;
 }
 
 /** Says whether an instance is one of those that the options ask for. */

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import type { InstanceEvent } from '../../../../src/cluster/rpc/api.js';
 import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { sleep } from '../../../../src/core/time/waiting.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
@@ -23,6 +24,25 @@ describe('instances that calls can reach', () => {
   });
 
   afterEach(() => cluster.stop());
+
+  it('are listed and called by their node as they come and go, and keep the deadline of each call', async () => {
+    const [server, { rpc }] = [(await cluster.add('server')).rpc, await cluster.add('caller')];
+    const client = rpc.client(v20);
+    const ask = (timeoutMs = 500): Promise<string> => client.read('', { node: 'server', timeoutMs });
+    for (const id of ['first', 'second']) {
+      assert.deepEqual(rpc.instances(v20), []);
+      const registration = server.register(v20, { read: () => sleep(simulator, 200).then(() => id) }, { id });
+      await simulator.runAsync(100);
+      assert.deepEqual(
+        rpc.instances(v20).map((instance) => instance.id),
+        [id],
+      );
+      const answers = [ask(), ask(50), ask()].map((answer) => answer.catch((error: ClusterError) => error.code));
+      assert.deepEqual(await simulator.settle(Promise.all(answers), 1000), [id, 'deadline-exceeded', id]);
+      await simulator.settle(Promise.resolve(registration.stop()), 1000);
+      await simulator.runAsync(100);
+    }
+  });
 
   it('serve the methods that both sides know, whichever side is upgraded first', async () => {
     const old = (await cluster.add('old')).rpc;
