@@ -127,7 +127,10 @@ export class AlarmMachine {
 
   /** When the first timer ends. Most keys have no active alarm, and each event asks. */
   firstDueMs(state: KeyState): number {
-    if (state.alarm?.active !== true) return Math.min(this.dueMs(state, 'for'), this.dueMs(state, 'silent'));
+    if (state.alarm?.active !== true) {
+      const hasTimers = (this.#plan.forMs ?? this.#plan.silentMs) !== undefined;
+      return hasTimers ? Math.min(this.dueMs(state, 'for'), this.dueMs(state, 'silent')) : Infinity;
+    }
     let dueMs = Infinity;
     for (const timer of alarmTimers) dueMs = Math.min(dueMs, this.dueMs(state, timer));
     return dueMs;

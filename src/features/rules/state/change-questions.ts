@@ -3,7 +3,7 @@ import { Pending } from '../../../core/pending.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { QuietOutcome } from './dry-run.js';
-import { encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
+import { decodeEvent, encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
 
 /** For each event of a question its outcome if it changes nothing, and else `null`. An owner may leave out the end. */
 export type ChangeAnswer = readonly (QuietOutcome | null)[];
@@ -15,9 +15,15 @@ export interface ChangeQuestionsDeps {
   readonly forwarder: EventForwarder;
   /** The owner of a key, if it answers such questions. */
   readonly findOwner: (key: string) => string | undefined;
+  /** The answer of this node. It uses the events up. */
+  readonly judge: (events: readonly ForwardedEvent[]) => ChangeAnswer;
   /** It never rejects: without an answer in time it gives an empty one. */
   readonly ask: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
 }
+
+/** This node as the owner. It needs no call. */
+const here = Symbol('this node');
+type Owner = string | typeof here;
 
 interface Asked {
   readonly taken: ForwardedEvent;
@@ -50,7 +56,7 @@ const denseMs = 20;
 export class ChangeQuestions {
   readonly #deps: ChangeQuestionsDeps;
   readonly #open = new Map<string, KeyQuestion>();
-  #unsent = new Map<string, KeyQuestion[]>();
+  #unsent = new Map<Owner, KeyQuestion[]>();
   #bytes = 0;
   #lead = 0;
   #skippedCount = 0;
@@ -64,12 +70,12 @@ export class ChangeQuestions {
     return this.#open.size === 0;
   }
 
-  /** Like `EventForwarder.add`. No other node may ever send the event again: nothing would remember that it has counted. */
-  add(slot: number, taken: ForwardedEvent): Promise<void> | undefined {
+  /** Like `EventForwarder.add`. No other node may ever send the event again: nothing would remember that it has counted. `isServed`: this node serves the slot. */
+  add(slot: number, taken: ForwardedEvent, isServed: boolean): Promise<void> | undefined {
     const { codec, forwarder } = this.#deps;
     const { key, id } = taken;
     const bytes = encodeEvent(codec, taken);
-    const question = this.#isWorthAsking(taken, bytes.length) ? this.#findQuestion(slot, key) : undefined;
+    const question = this.#isWorthAsking(taken, bytes.length) ? this.#findQuestion(slot, key, isServed) : undefined;
     if (question === undefined) {
       this.giveUp(key);
       return forwarder.add(slot, taken, bytes);
@@ -99,10 +105,11 @@ export class ChangeQuestions {
   }
 
   /** While an earlier event of the key is on its way, the state of the owner says nothing about a later one. */
-  #findQuestion(slot: number, key: string): KeyQuestion | undefined {
+  #findQuestion(slot: number, key: string, isServed: boolean): KeyQuestion | undefined {
     const known = this.#open.get(key);
     if (known !== undefined) return known;
-    const owner = this.#deps.forwarder.holds(slot, key) ? undefined : this.#deps.findOwner(key);
+    if (this.#deps.forwarder.holds(slot, key)) return undefined;
+    const owner = isServed ? here : this.#deps.findOwner(key);
     if (owner === undefined) return undefined;
     const question = { key, slot, events: [], sentCount: 0 };
     this.#open.set(key, question);
@@ -110,7 +117,7 @@ export class ChangeQuestions {
     return question;
   }
 
-  #plan(owner: string, question: KeyQuestion): void {
+  #plan(owner: Owner, question: KeyQuestion): void {
     if (this.#unsent.size === 0) void this.#sendAll();
     const others = this.#unsent.get(owner);
     if (others === undefined) this.#unsent.set(owner, [question]);
@@ -125,18 +132,29 @@ export class ChangeQuestions {
     for (const [owner, questions] of unsent) void this.#send(owner, questions.filter(this.#isOpen));
   }
 
-  async #send(owner: string, questions: readonly KeyQuestion[]): Promise<void> {
+  async #send(owner: Owner, questions: readonly KeyQuestion[]): Promise<void> {
     if (questions.length === 0) return;
-    const writer = new ByteWriter();
-    for (const question of questions) {
-      question.sentCount = question.events.length;
-      for (const { bytes } of question.events) writer.block(bytes);
-    }
-    const answer = await this.#deps.ask(owner, writer.view());
+    for (const question of questions) question.sentCount = question.events.length;
+    const events = questions.flatMap((question) => question.events);
+    const answer = owner === here ? this.#judgeHere(events) : await this.#deps.ask(owner, joinEvents(events));
     let start = 0;
     for (const question of questions) {
       const outcomes = answer.slice(start, (start += question.sentCount)).filter((one) => one !== null);
       if (this.#isOpen(question)) this.#settle(question, outcomes);
+    }
+  }
+
+  /** The publisher of an event without an id may have changed its value since, so its bytes count. */
+  #judgeHere(events: readonly Asked[]): ChangeAnswer {
+    const { codec, judge, monitor } = this.#deps;
+    try {
+      return judge(
+        events.map(({ taken, bytes }) => (taken.id === undefined ? decodeEvent(codec, bytes) : copyEvent(taken))),
+      );
+    } catch (error) {
+      // Without an answer the events are forwarded.
+      monitor.report(error);
+      return [];
     }
   }
 
@@ -170,4 +188,15 @@ export class ChangeQuestions {
     this.#open.delete(key);
     for (const { bytes } of events) this.#bytes -= bytes.length;
   }
+}
+
+function joinEvents(events: readonly Asked[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const { bytes } of events) writer.block(bytes);
+  return writer.view();
+}
+
+/** A rule notes its variables in the event. */
+function copyEvent({ key, takenMs, id, event }: ForwardedEvent): ForwardedEvent {
+  return { key, takenMs, id, event: Object.assign({}, event, { variables: undefined }) };
 }

@@ -207,12 +207,15 @@ export function encodeEvent(codec: Codec, { key, takenMs, event, id }: Forwarded
 export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
   const reader = new ByteReader(bytes);
   const events = [];
-  while (reader.remaining > 0) {
-    const [key, takenMs, topic, value, headers, source, captures, id, facts] = readList<
-      [string, number, string, unknown, Texts, string, Texts, string?, RuleEvent['facts']?]
-    >(codec, reader.block(bytes.length));
-    const event = { topic, value, headers, source, captures, variables: undefined };
-    events.push({ key, takenMs, id, event: facts === undefined ? event : { ...event, facts } });
-  }
+  while (reader.remaining > 0) events.push(decodeEvent(codec, reader.block(bytes.length)));
   return events;
+}
+
+/** Reads what `encodeEvent` wrote. */
+export function decodeEvent(codec: Codec, bytes: Uint8Array): ForwardedEvent {
+  const [key, takenMs, topic, value, headers, source, captures, id, facts] = readList<
+    [string, number, string, unknown, Texts, string, Texts, string?, RuleEvent['facts']?]
+  >(codec, bytes);
+  const event = { topic, value, headers, source, captures, variables: undefined };
+  return { key, takenMs, id, event: facts === undefined ? event : { ...event, facts } };
 }

@@ -14,7 +14,7 @@ import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../quota/backlog.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { ChangeQuestions } from './change-questions.js';
+import { type ChangeAnswer, ChangeQuestions } from './change-questions.js';
 import type { FrozenKey, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
@@ -106,14 +106,15 @@ export class KeyedRule {
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#queue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
-    this.#stopAnswers = peers?.serve(name, (bytes) =>
-      deps.holdsTaken?.() === true ? [] : this.state.judge(readEvents(deps.codec, bytes)),
-    );
+    const judge = (events: readonly ForwardedEvent[]): ChangeAnswer =>
+      deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.judge(events);
+    this.#stopAnswers = peers?.serve(name, (bytes) => judge(readEvents(deps.codec, bytes)));
     this.#questions =
       peers &&
       new ChangeQuestions({
         ...deps,
         forwarder: this.#forwarder,
+        judge,
         findOwner: (key) => peers.findOwner(name, key),
         ask: (owner, events) => peers.ask(owner, name, events),
       });
@@ -162,7 +163,7 @@ export class KeyedRule {
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
-      return this.#forward(index, taken, id === undefined || isOwn);
+      return this.#forward(index, taken, id === undefined || isOwn, !isAway);
     }
     if (this.#mustWait(taken)) this.#backlog.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
@@ -314,8 +315,10 @@ export class KeyedRule {
     return new Backlog({ ...this.#deps, quota, mayRun, run });
   }
 
-  #forward(index: number, taken: ForwardedEvent, mayAsk: boolean): Promise<void> | undefined {
-    if (mayAsk && this.state.mayJudge && this.#questions !== undefined) return this.#questions.add(index, taken);
+  #forward(index: number, taken: ForwardedEvent, mayAsk: boolean, isServed: boolean): Promise<void> | undefined {
+    if (mayAsk && this.state.mayJudge && this.#questions !== undefined) {
+      return this.#questions.add(index, taken, isServed);
+    }
     this.#questions?.giveUp(taken.key);
     return this.#forwarder.add(index, taken);
   }

@@ -135,6 +135,10 @@ export class RuleState {
   /** A slot that this node owns, ready for events. A key that is still unread is read when it is needed. */
   slot(index: number): OwnedSlot | undefined {
     if (this.#writeMs === Infinity) this.#followClock();
+    return this.#findLoaded(index);
+  }
+
+  #findLoaded(index: number): OwnedSlot | undefined {
     const slot = this.#deps.slots.get(index);
     if (slot !== undefined && slot.phase !== 'loaded') this.#load(slot);
     return slot;
@@ -254,20 +258,21 @@ export class RuleState {
   judge(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
     // The events of such a key are all forwarded. The reading of a later one would make the earlier ones late.
     const changed = new Set<string>();
+    if (this.#writeMs === Infinity) this.#followClock();
+    const nowMs = this.time.now();
     return events.map((taken) => {
-      const outcome = changed.has(taken.key) ? null : this.#judge(taken);
+      const outcome = changed.has(taken.key) ? null : this.#judge(taken, nowMs);
       if (outcome === null) changed.add(taken.key);
       return outcome;
     });
   }
 
-  #judge({ key, event }: ForwardedEvent): QuietOutcome | null {
+  #judge({ key, event }: ForwardedEvent, nowMs: number): QuietOutcome | null {
     const { store } = this;
     const { scheduler } = this.#deps;
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
-    const nowMs = this.time.now();
     if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
     this.#restoreReading(slot, state);
     scheduler?.open();
@@ -408,7 +413,7 @@ export class RuleState {
   /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
   #findConfirmed(key: string): OwnedSlot | undefined {
     const { placed, scheduler, queue } = this.#deps;
-    const slot = queue?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
+    const slot = queue?.has(key) === true ? undefined : this.#findLoaded(placed.slotOf(key));
     if (slot === undefined || !placed.isServing(slot.index) || scheduler?.mustYield === true) return undefined;
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }
