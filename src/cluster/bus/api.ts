@@ -245,8 +245,25 @@ export interface BusSubscription {
   stop(): void;
 }
 
+/** Lets a sender that repeats a topic skip the bus while nobody listens. */
+export interface BusAudience {
+  /** It only grows. An answer of `isEmpty` holds while it stays the same. */
+  readonly revision: number;
+  /**
+   * True if an event with valid options would have no effect, apart from these groups and subscriptions of any node, and the sender's `own` subscription.
+   * False for a topic that is not in normal form. Throws `invalid-topic`.
+   */
+  isEmpty(
+    topic: string,
+    except: { readonly groups: readonly string[]; readonly subscriptions: readonly string[] },
+    own?: BusSubscription,
+  ): boolean;
+}
+
 /** For the MQTT broker, which forwards the messages of very many clients. */
 export interface BusForwarding {
+  /** @internal */
+  readonly audience: BusAudience;
   /** Other nodes then send only the wanted part of what the subscription matches. It MUST have no group, no `only` and no lane of its own. */
   narrow(subscription: BusSubscription): WantedPatterns;
   /**

@@ -23,6 +23,7 @@ import type {
   SubscribeOptions,
 } from './api.js';
 import { Admission } from './admission.js';
+import { Audience } from './audience.js';
 import { withoutMeta } from '../rpc/context-meta.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
 import type { BusBypass } from './bypass.js';
@@ -84,11 +85,7 @@ export class BusCore implements EventBus {
   readonly delivery: LocalDelivery;
   readonly requests: BusRequests;
   readonly bypass: BusBypass;
-  /**
-   * Gets the topic of each event that `publish` has taken, to count them. It is not a subscription: receipts and publishers do not notice it.
-   * MUST NOT throw.
-   */
-  onPublished: ((topic: string) => void) | undefined;
+  readonly audience: Audience;
   readonly followers: Followers = new Followers();
   tracing: Tracing | undefined;
   readonly #deps: BusCoreDeps;
@@ -108,6 +105,7 @@ export class BusCore implements EventBus {
   readonly #host: SubscriberHost;
   readonly #subscriberOwner: SubscriptionOwner<Subscriber>;
   readonly #responderOwner: SubscriptionOwner<Responder>;
+  #onPublished: ((topic: string) => void) | undefined;
   #stopped = false;
   #stopReason = 'the bus is stopped';
 
@@ -117,16 +115,23 @@ export class BusCore implements EventBus {
     this.delivery = new LocalDelivery(deps.random);
     this.#deadlines = new TimerWheel(deps.clock);
     this.#confirmDeps = { clock: deps.clock, deadlines: this.#deadlines, self: deps.self.name };
+    const checkValues = options.checkValues ?? false;
+    const isChecked = checkValues || (this.#hooks.onPublish ?? this.#hooks.allow) !== undefined;
+    this.audience = new Audience({
+      delivery: this.delivery,
+      outlet: () => this.#outlet,
+      isObserved: () => isChecked || this.#stopped || (this.tracing ?? this.#onPublished) !== undefined,
+    });
     this.#outlet = makeOutlet?.(this);
     this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
     this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
     const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
-    const checkValues = options.checkValues ?? false;
     this.#publisher = new Publisher({ ...shared, checkValues });
     this.requests = new BusRequests({ ...shared, checkValues });
     this.bypass = createBypass({
       ...this.#confirmDeps,
       core: this,
+      audience: this.audience,
       publisher: this.#publisher,
       hooks: this.#hooks,
       checkRunning: () => (this.#stopped ? this.#refuseStopped() : undefined),
@@ -159,6 +164,19 @@ export class BusCore implements EventBus {
     };
   }
 
+  /**
+   * Gets the topic of each event that `publish` has taken, to count them. It is not a subscription: receipts and publishers do not notice it.
+   * MUST NOT throw.
+   */
+  get onPublished(): ((topic: string) => void) | undefined {
+    return this.#onPublished;
+  }
+
+  set onPublished(count: ((topic: string) => void) | undefined) {
+    if (count !== this.#onPublished) this.audience.revision += 1;
+    this.#onPublished = count;
+  }
+
   publish(topic: string, value: unknown, given: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#refuseStopped();
     const options = given === noOptions ? given : this.#screen(given);
@@ -167,7 +185,7 @@ export class BusCore implements EventBus {
       tracing === undefined
         ? this.#publisher.publish(topic, value, options)
         : this.#publishTraced(tracing, topic, value, options);
-    if (this.onPublished !== undefined) this.onPublished(topic);
+    if (this.#onPublished !== undefined) this.#onPublished(topic);
     return receipt;
   }
 
@@ -187,6 +205,7 @@ export class BusCore implements EventBus {
   setTracing(tracing: Tracing | undefined): void {
     this.tracing = tracing;
     this.#host.tracing = tracing;
+    this.audience.revision += 1;
   }
 
   /** Sets the one listener for the end of each handler of the program. */
@@ -400,6 +419,7 @@ export class BusCore implements EventBus {
   end(reason?: string): void {
     if (this.#stopped) return;
     this.#stopped = true;
+    this.audience.revision += 1;
     if (reason !== undefined) this.#stopReason = reason;
     try {
       for (const subscriber of this.subscribers()) {
@@ -446,6 +466,7 @@ export class BusCore implements EventBus {
     const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
     this.#subscribers.add(subscriber);
     this.delivery.add(subscriber);
+    this.audience.revision += 1;
     this.followers.set(subscriber, filter.patterns);
     this.#capacity.subscriptionsChanged();
     if (resolved.broker) this.#outlet?.subscribed(subscriber);
@@ -477,6 +498,7 @@ export class BusCore implements EventBus {
   #close(subscriber: Subscriber): void {
     if (!this.#subscribers.delete(subscriber)) return;
     this.delivery.remove(subscriber);
+    this.audience.revision += 1;
     this.followers.delete(subscriber);
     if (subscriber.options.broker) this.#outlet?.unsubscribed(subscriber);
     this.#admission.leave('subscribe', subscriber.options);
@@ -488,6 +510,7 @@ export class BusCore implements EventBus {
     const filter = this.#admission.admitUpdate('subscribe', patterns, only);
     this.#admission.assertTravels(subscriber.options, filter);
     this.delivery.update(subscriber, filter);
+    this.audience.revision += 1;
     this.followers.set(subscriber, filter.patterns);
     this.#capacity.subscriptionsChanged();
     if (subscriber.options.broker) this.#outlet?.updated(subscriber, before);

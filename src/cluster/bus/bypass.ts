@@ -1,4 +1,12 @@
-import type { BusEvent, ConfirmOptions, ConfirmReport, EventHandler, PublishOptions, Receipt } from './api.js';
+import type {
+  BusAudience,
+  BusEvent,
+  ConfirmOptions,
+  ConfirmReport,
+  EventHandler,
+  PublishOptions,
+  Receipt,
+} from './api.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
@@ -35,6 +43,7 @@ export type ChooseBypassed = (draft: Draft) => Bypassed;
 export interface BusBypass {
   /** True if a hook may change the topic of an event. */
   readonly mayChangeTopics: boolean;
+  readonly audience: BusAudience;
   /** Like `publish`, or with a `level` like `publishConfirmed`. Its report says `dropped` for a full queue, and `handler-failed` only for other failures. */
   publish(
     topic: string,
@@ -44,8 +53,8 @@ export interface BusBypass {
   ): Receipt | Promise<ConfirmReport>;
   /** The node whose member of a group would get an event now. `except` names other nodes that are not chosen. */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined;
-  /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. */
-  viewOf(event: BusEvent, subscription: string): BusEvent | undefined;
+  /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. `undefined` without that hook. */
+  readonly viewOf: ((event: BusEvent, subscription: string) => BusEvent | undefined) | undefined;
 }
 
 /** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no space for the mark. */

@@ -1,5 +1,5 @@
 import type { Tracing } from '../../io/metrics/tracing.js';
-import type { ConfirmOptions, ConfirmReport, Receipt } from './api.js';
+import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
 import { traceSend } from './bus-spans.js';
 import type { BusBypass } from './bypass.js';
 import { type ConfirmDeps, publishConfirmed } from './confirm.js';
@@ -9,6 +9,7 @@ import type { Publisher } from './publisher.js';
 /** The parts of a bus that its bypass uses. */
 export interface BypassDeps extends ConfirmDeps {
   readonly core: { readonly tracing: Tracing | undefined; readonly onPublished: ((topic: string) => void) | undefined };
+  readonly audience: BusAudience;
   readonly publisher: Publisher;
   readonly hooks: BusHooks;
   /** Throws `stopped`. */
@@ -17,10 +18,11 @@ export interface BypassDeps extends ConfirmDeps {
 
 /** Makes the bypass of a bus. */
 export function createBypass(deps: BypassDeps): BusBypass {
-  const { core, publisher, checkRunning } = deps;
+  const { core, audience, publisher, checkRunning } = deps;
   const { onPublish, onDeliver } = deps.hooks;
   return {
     mayChangeTopics: onPublish !== undefined,
+    audience,
     publish: (topic, value, options, choose) => {
       checkRunning();
       const send = (given: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
@@ -33,6 +35,6 @@ export function createBypass(deps: BypassDeps): BusBypass {
       return sent;
     },
     findMember: (...choice) => publisher.findMember(...choice),
-    viewOf: (event, id) => (onDeliver === undefined ? event : assertAtOnce('onDeliver', onDeliver(event, id))),
+    viewOf: onDeliver && ((event, id) => assertAtOnce('onDeliver', onDeliver(event, id))),
   };
 }

@@ -12,6 +12,8 @@ export interface Outlet {
   /** Finds the nodes that subscribed to a topic, given in normal form. Fast for frequent topics. */
   find(topic: string): Route;
   findOverlap(patterns: readonly TopicPattern[]): Route;
+  /** True if `send` would give a copy to a subscription outside groups. See `Outgoing.bypassed`. */
+  hasReceivers(route: Route, bypassed: readonly string[]): boolean;
   /** Accepts one copy for each node of the route, with the groups that the node was chosen for. */
   send(message: Outgoing): SendResult;
   /**

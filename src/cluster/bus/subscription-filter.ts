@@ -1,6 +1,13 @@
 import { ClusterError } from '../../core/errors.js';
 import { checkOptionNames, optionError } from '../../core/option-checks.js';
-import { matchesPattern, parsePattern, PlainPattern, topicToSegments, type TopicPattern } from '../../core/topic.js';
+import {
+  matchesPattern,
+  matchesSegments,
+  parsePattern,
+  PlainPattern,
+  topicToSegments,
+  type TopicPattern,
+} from '../../core/topic.js';
 import type { OnlyValues } from './api.js';
 
 /** Which topics a subscription gets: its patterns, and the set in `only`. Immutable; an update creates a new one. */
@@ -92,12 +99,18 @@ class Patterns implements SubscriptionFilter {
     const segments = topicToSegments(topic);
     const only = this.only;
     for (const pattern of this.patterns) {
-      if (!matchesPattern(pattern.text, segments)) continue;
+      if (!matches(pattern, segments)) continue;
       if (only === undefined) return true;
       if (only.values.has(segments[captureIndexOf(pattern, only.capture)] ?? '')) return true;
     }
     return false;
   }
+}
+
+/** A pattern with captures keeps its segments, so its text is not read again for each event. With `**` the definition would be slow. */
+function matches(pattern: TopicPattern, topic: readonly string[]): boolean {
+  const isSplit = pattern.captures.length > 0 && !pattern.segments.includes('**');
+  return isSplit ? matchesSegments(pattern.segments, topic) : matchesPattern(pattern.text, topic);
 }
 
 /**

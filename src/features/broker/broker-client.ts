@@ -55,6 +55,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly remote: string;
   readonly level: number;
   readonly #deps: BrokerClientDeps;
+  /** A packet with more filters is not read. */
+  readonly #filtersMax: number;
   readonly #aliases: OutgoingAliases | undefined;
   readonly #device: DeviceView | undefined;
   readonly #rate: { readonly packets: RateLimit; readonly bytes: RateLimit } | undefined;
@@ -76,6 +78,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.user = connect.user;
     this.remote = connection.remote;
     this.level = connect.level;
+    this.#filtersMax = 10 * findPacketFiltersMax(context.limits);
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax, deps.holding) : undefined;
     // The messages of a client that can be no device are plain ones.
     const devices = principal.scope.prefix === undefined ? context.devices : undefined;
@@ -226,8 +229,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
-    const { terms, context, mount } = this.#deps;
-    const read = readPacket(bytes, terms.level, false, 10 * findPacketFiltersMax(context.limits));
+    const { terms, mount } = this.#deps;
+    const read = readPacket(bytes, terms.level, false, this.#filtersMax);
     const packet = mount === undefined || typeof read === 'string' ? read : mount.mount(read);
     if (typeof packet === 'string') {
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;

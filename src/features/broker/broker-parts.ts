@@ -11,6 +11,7 @@ import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
 import { SysClientEvents } from './sys/sys-client-events.js';
+import { UnheardTopics } from './unheard-topics.js';
 
 /** The parts of a broker that carry messages and keep sessions. */
 export interface BrokerParts {
@@ -56,6 +57,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     onFilter: (filter, change) => sysEvents.onFilter(filter, change),
     onProgramMessage: (message) => void routes.takeFromBus(message),
   });
+  const audience = bus.forwarding?.audience;
   const sessions: BrokerSessions = new BrokerSessions({
     clock,
     limits,
@@ -64,6 +66,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     cluster,
     busRoutes,
     events,
+    unheard:
+      audience && new UnheardTopics({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     awaitsJobs: deps.durablePublisher !== undefined,
     observer: {
       onDelivery: () => undefined,

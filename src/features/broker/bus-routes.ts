@@ -48,8 +48,10 @@ export interface BusRoutesDeps {
  * so programs, other nodes and clients all see the same events.
  */
 export class BusRoutes {
+  /** Grows whenever a topic may have other clients on this node. */
+  revision = 0;
   readonly #deps: BusRoutesDeps;
-  readonly #router = new Router();
+  readonly #router = new Router(() => void (this.revision += 1));
   readonly #interest: Interest;
   readonly #waiting: WaitingEvents;
   /** One queue adds and removes the filters of large sessions, so those of ended sessions cannot pile up. */
@@ -98,6 +100,18 @@ export class BusRoutes {
   findRefusal(message: Message): number | undefined {
     if (findBusTopic(message.topic) === undefined) return codes.topicInvalid;
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
+  }
+
+  /** True for an ordinary topic without a sink, and without a subscriber on the bus or among the connected clients. */
+  isUnheard(topic: string): boolean {
+    const { bus, durablePublisher, p2p } = this.#deps;
+    const busTopic = findBusTopic(topic);
+    if (busTopic === undefined || findRecipient(topic, p2p) !== undefined) return false;
+    if (durablePublisher?.isNeeded(busTopic) === true) return false;
+    return (
+      bus.forwarding?.audience.isEmpty(busTopic, intake, this.#interest.subscription) === true &&
+      !this.#router.has(topic)
+    );
   }
 
   /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for sinks that are away; a will has none. */
@@ -373,6 +387,7 @@ function* visitFilters<Item extends { readonly filter: string }>(
   done();
 }
 
+const intake = { groups: [intakeGroup], subscriptions: [] };
 const topicsMax = 10_000;
 const idsMax = 20_000;
 

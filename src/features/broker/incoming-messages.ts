@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../core/bytes.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
+import { atGridBefore } from '../../core/time/grid.js';
 import type { Timing } from '../../io/metrics/latency.js';
 import { Message } from '../../io/mqtt/machine/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
@@ -346,7 +347,11 @@ export class IncomingMessages {
     const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
     if (context.clock.now() >= dueAt) {
       client.close(codes.busy, 'its message was not stored in time; it must send it again');
-    } else this.#cancelWatch = context.clock.setTimer(dueAt, () => this.#watch());
+      return;
+    }
+    // Nearly every message is stored in time. So all connections share a look shortly before, and only a late one needs its own timer.
+    const watch = (): void => this.#watch();
+    this.#cancelWatch = atGridBefore(context.clock, lookMs, dueAt, watch) ?? context.clock.setTimer(dueAt, watch);
   }
 
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
@@ -430,6 +435,7 @@ export class IncomingMessages {
 
 /** Longest time from a message to its acknowledgement. */
 const acknowledgeMsMax = 60_000;
+const lookMs = 1000;
 
 interface PendingAnswer {
   readonly qos: Qos;

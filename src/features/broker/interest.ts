@@ -39,6 +39,11 @@ export class Interest {
     return [...(this.#counts[this.#depthAt]?.keys() ?? [])];
   }
 
+  /** `undefined` while no client has a filter. */
+  get subscription(): BusSubscription | undefined {
+    return this.#subscription;
+  }
+
   add(filter: string): void {
     // So what waits cannot grow faster than it is removed.
     this.#deleteUnneeded(1);

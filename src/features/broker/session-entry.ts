@@ -18,6 +18,7 @@ import type { Outcome } from './cluster/outcome.js';
 import { answerToCode } from './cluster/slot-outbox.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../cluster/access/usage.js';
+import type { LastTopic, UnheardTopics } from './unheard-topics.js';
 
 /** The client of a session. */
 export interface SessionClient {
@@ -40,6 +41,7 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
+  readonly unheard: UnheardTopics | undefined;
   /** The acknowledgement of a stored QoS 2 message waits until its sinks have it too. */
   readonly awaitsJobs: boolean;
   /** `level` is that of the client's protocol. */
@@ -49,11 +51,14 @@ export interface SessionDeps {
 }
 
 /** The session of one connection of this node. A clean session is here; a stored one is in its slot, and this class sends it the client's requests. */
-export class SessionEntry implements OfConnection {
+export class SessionEntry implements OfConnection, LastTopic {
   readonly clientId: string;
   readonly connection: string;
   readonly session: Session | RemoteSession;
   readonly isPresent: boolean;
+  lastTopic: string | undefined = undefined;
+  lastRevision = -1;
+  isUnheard = false;
   readonly #deps: SessionDeps;
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
@@ -99,9 +104,13 @@ export class SessionEntry implements OfConnection {
 
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
-    const { cluster, busRoutes, publish } = this.#deps;
+    const { cluster, busRoutes, unheard, publish } = this.#deps;
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
-    if (message.qos < 2 || !this.isStored) return publish(message, this.#opening.connection.level);
+    if (message.qos < 2 || !this.isStored) {
+      return unheard?.has(message, this) === true
+        ? codes.noSubscribers
+        : publish(message, this.#opening.connection.level);
+    }
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;
     const { clientId, connection } = this;

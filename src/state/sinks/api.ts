@@ -11,7 +11,16 @@ export interface DurablePublisher {
    */
   keep(topic: string, value: unknown, options?: KeepOptions): Promise<KeepOutcome>;
   /** False if it is certain that the topic has no sink, so that a plain publish does as well. */
-  isNeeded(topic: string): boolean;
+  isNeeded(topic: string, memo?: TopicMemo): boolean;
+  /** It only grows. An answer of `isNeeded` holds while it stays the same. `undefined` while the sinks are not certain. */
+  readonly revision?: number | undefined;
+}
+
+/** What the sender of one topic keeps for the durable publisher, which then looks for receivers only after a change. It begins with the revision -1. */
+export interface TopicMemo {
+  memoRevision: number;
+  /** The sinks of the topic, if nobody else gets its events. */
+  onlySinks: readonly Sink[] | undefined;
 }
 
 /** Options of `keep`. */
@@ -24,6 +33,8 @@ export interface KeepOptions extends PublishOptions {
   readonly timeoutMs?: number;
   /** How long to wait for the sinks. @defaultValue `timeoutMs` */
   readonly waitMs?: number | undefined;
+  /** With it, an event for sinks alone skips the bus and its checks. So the key and the headers MUST be valid, and far below their limits. */
+  readonly memo?: TopicMemo | undefined;
 }
 
 /**
@@ -57,10 +68,23 @@ export interface Sinks extends DurablePublisher {
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
 }
 
+/** Gets the result of one attempt to give an event to a sink. It comes after the call that began the attempt, and neither function throws. */
+export interface SinkAnswer {
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** An event for a stream. */
+export interface StreamDelivery {
+  readonly event: KeptEvent;
+  /** All streams that get the same value share it. The first one that encodes the value sets `bytes`. */
+  readonly encoded: { bytes: Uint8Array | undefined } | undefined;
+}
+
 /** The streams of the cluster, as the durable publisher uses them. */
 export interface ServedStreams {
   /** `isOnBeat`: many reports come, and this one has waited for others. */
-  append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
+  append(stream: string, delivery: StreamDelivery, isOnBeat: boolean, answer: SinkAnswer): void;
   /** The leader and the followers that this node last knew of, also those that are away. */
   replicasOf(stream: string): readonly string[];
   /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */

@@ -1,5 +1,6 @@
 import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
 import type { Bypassed, ChooseBypassed } from '../../cluster/bus/bypass.js';
+import { emptyReceipt } from '../../cluster/bus/delivery-plan.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
@@ -29,11 +30,13 @@ import type {
   KeptOutput,
   ServedStreams,
   Sink,
+  SinkAnswer,
   SinkClaim,
   SinkDirectory,
   SinkKind,
   SinkRole,
   Sinks,
+  TopicMemo,
 } from './api.js';
 import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
 import { BacklogBatches } from './backlog-batches.js';
@@ -43,7 +46,7 @@ import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, type SinkEntry, sinkId, subscriptionId } from './sink-entry.js';
-import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
+import { Delivery, type Sent, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
 import { backlogsTag, sinksContract } from './sinks-contract.js';
@@ -213,18 +216,35 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#loaded.resolve();
   }
 
-  isNeeded(topic: string): boolean {
+  get revision(): number | undefined {
+    return this.#list.isFresh ? this.#list.changeCount : undefined;
+  }
+
+  isNeeded(topic: string, memo?: TopicMemo): boolean {
     if (!this.#list.isFresh || this.#host.clusterParts.bus.bypass.mayChangeTopics) return true;
+    if (this.#list.newest.size === 0) return false;
     try {
-      return this.#list.newest.size > 0 && this.#list.find(topic).sinks.length > 0;
+      return ((memo && this.#findOnlySinks(topic, memo)) ?? this.#list.find(topic).sinks).length > 0;
     } catch {
       // The topic is invalid, and `keep` says why.
       return true;
     }
   }
 
+  /** The sinks of a topic, if the bus has nothing to do for it. Throws `invalid-topic`. */
+  #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
+    const { audience } = this.#host.clusterParts.bus.bypass;
+    const revision = audience.revision + this.#list.changeCount;
+    if (memo.memoRevision !== revision) {
+      const found = this.#list.find(topic);
+      memo.onlySinks = audience.isEmpty(topic, found) ? found.sinks : undefined;
+      memo.memoRevision = revision;
+    }
+    return memo.onlySinks;
+  }
+
   keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
-    const { id, timeoutMs = keepMs, waitMs = timeoutMs, ...given } = keepOptions;
+    const { id, timeoutMs = keepMs, waitMs = timeoutMs, memo, ...given } = keepOptions;
     const isUnchecked = !this.#list.isFresh;
     if (isUnchecked && this.#findOutage() !== undefined) {
       return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
@@ -233,7 +253,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const untilMs = this.#host.environment.clock.now() + waitMs;
     const keeping = new Keeping();
     try {
-      this.#publish({ topic, value, options, id, untilMs, beat: this.#beat, isUnchecked }, keeping);
+      const isPlain = memo !== undefined && !isUnchecked && given.level === undefined;
+      const onlySinks = isPlain ? this.#findOnlySinks(topic, memo) : undefined;
+      this.#publish({ topic, value, options, id, untilMs, beat: this.#beat, isUnchecked }, keeping, onlySinks);
     } catch (error) {
       keeping.thrown(error);
     }
@@ -314,28 +336,35 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /** The bus comes first, so that the outputs of a rule do not overtake their event. */
-  #publish(kept: Kept, keeping: Keeping): void {
+  #publish(kept: Kept, keeping: Keeping, onlySinks?: readonly SinkEntry[]): void {
     if (this.#isStopped) throw this.#stopped();
     let sinks: readonly SinkEntry[] = noSinks;
     let deliveries: readonly (Delivery | undefined)[] = noSinks;
     let later: Bypassed['later'];
-    const choose: ChooseBypassed = (draft) => {
-      const found = this.#list.find(draft.topic);
-      sinks = found.sinks;
-      if (kept.isUnchecked) {
-        keeping.hold();
-        this.#unchecked.add({ topic: draft.topic, known: found, untilMs: kept.untilMs, done: keeping.done });
-      }
+    const prepare = (draft: Draft, found: readonly SinkEntry[]): void => {
+      sinks = found;
       deliveries = this.#toDeliveries(sinks, draft, kept, keeping);
-      if (!deliveries.some(Boolean)) return found;
+      if (!deliveries.some(Boolean)) return;
       keeping.onEnd = kept.beat.begin();
       const beat = this.#beat.isOn ? this.#beat : kept.beat;
       later = beat.isOn ? beat.later : undefined;
       if (later !== undefined) this.#countHeld(draft.topic, sinks.length, later);
+    };
+    const choose: ChooseBypassed = (draft) => {
+      const found = this.#list.find(draft.topic);
+      if (kept.isUnchecked) {
+        keeping.hold();
+        this.#unchecked.add({ topic: draft.topic, known: found, untilMs: kept.untilMs, done: keeping.done });
+      }
+      prepare(draft, found.sinks);
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;
-    const sent = this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose);
+    if (onlySinks !== undefined) prepare(kept, onlySinks);
+    const sent =
+      onlySinks === undefined
+        ? this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose)
+        : emptyReceipt;
     for (let at = 0; at < deliveries.length; at += 1) {
       const sink = sinks[at];
       const delivery = deliveries[at];
@@ -363,12 +392,20 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const tenant = findBusTenant(draft.topic);
     if (tenant !== undefined) tenantTurnsOf(environment.clock).count(tenant, sinks.length * keptDeliveryWeight);
     const { headers = noHeaders, key, exceptGroups } = draft.options;
-    const published = { topic: draft.topic, value: draft.value, headers, source, captures: noHeaders };
-    const id = this.#eventIds.create(draft.topic, kept.id, this.#list.salt);
+    const { topic, value } = draft;
+    const id = this.#eventIds.create(topic, kept.id, this.#list.salt);
+    const { viewOf } = clusterParts.bus.bypass;
+    const shared = { topic, value, headers, source, id };
+    const encoded = { bytes: undefined };
+    const published = viewOf && { topic, value, headers, source, captures: noHeaders };
     return sinks.map((sink) => {
       if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
-      const subscription = sink.partition === undefined ? this.#idOf(sink) : subscriptionId(sink);
-      const seen = clusterParts.bus.bypass.viewOf(published, subscription);
+      if (published === undefined) {
+        const delivery = new Delivery(shared, key, kept.untilMs, done);
+        delivery.encoded = encoded;
+        return delivery;
+      }
+      const seen = viewOf?.(published, sink.partition === undefined ? this.#idOf(sink) : subscriptionId(sink));
       if (seen === undefined) return undefined;
       const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
       return new Delivery(event, key, kept.untilMs, done);
@@ -400,7 +437,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         holdSenders: () => tenantTurnsOf(clock).holdSenders(tenant),
       }),
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
-      send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
+      send: (delivery, isFirst, answer) => this.#send(id, delivery, isFirst, answer),
       onStuck: () => this.#backlogs?.open(id),
     });
     this.#queues.set(id, queue);
@@ -423,12 +460,14 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return explainSilence(sink, nodes.toSorted(), isMember);
   }
 
-  #send(id: string, delivery: Delivery, isFirst: boolean): Promise<unknown> | undefined {
-    const { event, hasWaited } = delivery;
+  #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): Sent {
     const sink = this.#list.newest.get(id);
     if (sink === undefined) return Promise.resolve();
-    const isOnBeat = hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
-    if (sink.group === undefined) return this.#streams?.append(sink.name, event, isOnBeat);
+    const isOnBeat = delivery.hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
+    if (sink.group === undefined) {
+      this.#streams?.append(sink.name, delivery, isOnBeat, answer);
+      return this.#streams && 'answers';
+    }
     if (this.#list.backlogs.has(id)) return this.#backlogs?.send(id, delivery, isOnBeat);
     return this.#sendDirectly(sink, sink.group, delivery, isFirst);
   }

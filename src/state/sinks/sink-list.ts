@@ -48,6 +48,8 @@ export interface SinkListDeps {
 export class SinkList {
   /** `undefined` until the first sink is listed. */
   salt: string | undefined;
+  /** Grows whenever `find` may give another answer. */
+  changeCount = 0;
   readonly #deps: SinkListDeps;
   readonly #entries = new Map<string, SinkEntry>();
   readonly #newest = new Map<string, SinkEntry>();
@@ -280,6 +282,7 @@ export class SinkList {
     const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
     const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);
     if (newest === before) return;
+    this.changeCount += 1;
     if (before !== undefined) this.#index.remove(before);
     if (newest === undefined) {
       this.#newest.delete(id);

@@ -5,13 +5,13 @@ import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core
 import { findTenant } from '../../core/tenant-names.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Concerns } from '../../host/concerns.js';
-import type { KeptEvent } from './api.js';
+import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 
 /** Called once; without an error the sink has the event, or does not count any more. */
 export type OnDelivered = (error?: ClusterError) => void;
 
 /** One event for one sink. It is a class, because after one backlog V8 would make all later literals in the old heap. */
-export class Delivery implements Live<Delivery> {
+export class Delivery implements Live<Delivery>, StreamDelivery {
   readonly event: KeptEvent;
   readonly key: string | undefined;
   /** On the monotonic clock. */
@@ -22,6 +22,7 @@ export class Delivery implements Live<Delivery> {
   isLive = false;
   /** It has waited for a beat. */
   hasWaited = false;
+  encoded: StreamDelivery['encoded'] = undefined;
 
   constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
     this.event = event;
@@ -42,6 +43,9 @@ export interface Silence {
   readonly nodes?: readonly string[];
 }
 
+/** The result of an attempt comes by a promise, or with `answers` by its `SinkAnswer`. `undefined` if no node runs the sink. */
+export type Sent = Promise<unknown> | 'answers' | undefined;
+
 /** What a queue needs. */
 export interface SinkQueueDeps {
   readonly id: string;
@@ -54,8 +58,8 @@ export interface SinkQueueDeps {
   readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
-  /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
-  readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;
+  /** Gives the event to the sink. Unless `isFirst`, an earlier attempt may still be on its way. */
+  readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => Sent;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
   readonly onStuck?: () => void;
 }
@@ -187,11 +191,10 @@ export class SinkQueue {
 
   #send(delivery: Delivery, isFirst: boolean): boolean {
     try {
-      const sent = this.#deps.send(delivery, isFirst);
-      sent?.then(
-        () => this.#succeed(delivery, isFirst),
-        (error: unknown) => this.#fail(delivery, error),
-      );
+      const resolve = (): void => this.#succeed(delivery, isFirst);
+      const reject = (error: unknown): void => void this.#fail(delivery, error);
+      const sent = this.#deps.send(delivery, isFirst, { resolve, reject });
+      if (sent !== 'answers') sent?.then(resolve, reject);
       if (sent === undefined) [this.#lastError, this.#isRefusing] = [undefined, true];
       return sent !== undefined;
     } catch (error) {

@@ -1,8 +1,11 @@
+import type { CancelTimer } from '../../core/clock.js';
 import { begun, ClusterError } from '../../core/errors.js';
-import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { onGrid } from '../../core/time/grid.js';
+import { sleep } from '../../core/time/waiting.js';
+import type { SinkAnswer } from '../sinks/api.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
-import type { AppendResult, NewRecord } from './stream-host.js';
+import type { AppendResult, AppendWishes, NewRecord } from './stream-host.js';
 
 /** Records and bytes of one call to another node. */
 const recordsMax = 4096;
@@ -16,17 +19,16 @@ const retryMs = 50;
 const lookMs = 250;
 
 interface Waiting {
-  readonly record: NewRecord;
-  readonly isOnBeat: boolean;
   readonly resolve: (receipt: AppendReceipt) => void;
   readonly reject: (error: unknown) => void;
+  readonly record: NewRecord;
+  readonly isOnBeat: boolean;
+  readonly readsReceipt: boolean;
 }
 
 /** Records that are sent together. */
-interface Tries {
+interface Tries extends AppendWishes {
   readonly records: readonly NewRecord[];
-  /** See `StreamHost.append`. */
-  readonly beatOf: string | undefined;
   /** The error of an earlier try that may have stored them. */
   unknown?: ClusterError;
 }
@@ -42,14 +44,35 @@ export class AppendQueue {
   #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
   #isSending = false;
+  /** The call that is on its way to another node. */
+  #asked: { readonly leader: string; readonly reject: (error: ClusterError) => void } | undefined;
+  /** The looks go on until one finds no call, so a busy stream sets no timer for each. */
+  #cancelLooks: CancelTimer | undefined;
 
   constructor(stream: string, parts: NodeStreamParts) {
     this.#stream = stream;
     this.#parts = parts;
   }
 
-  /** With `isOnBeat`, the record has waited for a beat, and may wait for the records that other nodes send on it. */
-  append(record: NewRecord, isOnBeat = false): Promise<AppendReceipt> {
+  append(record: NewRecord): Promise<AppendReceipt> {
+    return (
+      this.#appendAlone(record) ??
+      new Promise((resolve, reject) => this.#enqueue({ record, isOnBeat: false, readsReceipt: true, resolve, reject }))
+    );
+  }
+
+  /**
+   * Like `append`, without a receipt, and without a promise for a record that waits for its batch. With `isOnBeat`, the record has waited for a beat, and may wait for the
+   * records that other nodes send on it.
+   */
+  add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: SinkAnswer): void {
+    const appended = this.#appendAlone(record);
+    if (appended === undefined) this.#enqueue({ record, isOnBeat, readsReceipt: false, resolve, reject });
+    else appended.then(resolve, reject);
+  }
+
+  /** Returns `undefined` if the record must wait for a batch. */
+  #appendAlone(record: NewRecord): Promise<AppendReceipt> | undefined {
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
     try {
       const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
@@ -58,17 +81,13 @@ export class AppendQueue {
       this.#hasCopies = this.#parts.hasCopies(this.#stream);
       if (!this.#hasCopies) throw error;
     }
-    return this.#enqueue(record, isOnBeat);
+    if (this.#waiting.length < waitingMax) return undefined;
+    return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
   }
 
-  #enqueue(record: NewRecord, isOnBeat: boolean): Promise<AppendReceipt> {
-    if (this.#waiting.length >= waitingMax) {
-      return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
-    }
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ record, isOnBeat, resolve, reject });
-      if (!this.#isSending) void this.#send();
-    });
+  #enqueue(waiting: Waiting): void {
+    this.#waiting.push(waiting);
+    if (!this.#isSending) void this.#send();
   }
 
   async #send(): Promise<void> {
@@ -78,7 +97,8 @@ export class AppendQueue {
     while (this.#waiting.length > 0) {
       const batch = this.#take();
       const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
-      const tries: Tries = { records: batch.map(({ record }) => record), beatOf };
+      const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
+      const tries: Tries = { records: batch.map(({ record }) => record), beatOf, isBrief };
       try {
         const results = await this.#sendBatch(tries);
         batch.forEach(({ resolve, reject }, index) => {
@@ -114,29 +134,39 @@ export class AppendQueue {
       } catch (error) {
         if (!isRepeated(error)) throw error;
         if (isUnknown(error)) tries.unknown = error;
+      } finally {
+        this.#asked = undefined;
       }
       await sleep(clock, retryMs);
     }
   }
 
-  #call({ records, beatOf }: Tries): Promise<readonly AppendResult[]> {
+  #call(tries: Tries): Promise<readonly AppendResult[]> {
     const { self, hostOf, leaderOf } = this.#parts;
     const leader = this.#hasCopies === true ? leaderOf(this.#stream) : undefined;
-    const results = hostOf(this.#stream).append(this.#stream, records, beatOf);
+    const results = hostOf(this.#stream).append(this.#stream, tries.records, tries);
     return leader === undefined || leader === self ? results : this.#unlessDeposed(leader, results);
   }
 
   /** A silent leader may be replaced while its link stays. All later records would wait for the deadline of this call. */
-  async #unlessDeposed<T>(leader: string, answer: Promise<T>): Promise<T> {
-    const { clock, leaderOf, isSilent } = this.#parts;
-    while (!(await endsInTime(clock, lookMs, answer))) {
-      if (leaderOf(this.#stream) === leader || !isSilent(leader)) continue;
-      throw new ClusterError(
-        'link-lost',
-        `stream ${this.#stream} changed its leader; the records may or may not be stored`,
-      );
+  #unlessDeposed<T>(leader: string, answer: Promise<T>): Promise<T> {
+    this.#cancelLooks ??= onGrid(this.#parts.clock, lookMs, () => this.#look());
+    return new Promise((resolve, reject) => {
+      this.#asked = { leader, reject };
+      answer.then(resolve, reject);
+    });
+  }
+
+  #look(): void {
+    const { leaderOf, isSilent } = this.#parts;
+    const asked = this.#asked;
+    if (asked === undefined) {
+      this.#cancelLooks?.();
+      this.#cancelLooks = undefined;
+    } else if (leaderOf(this.#stream) !== asked.leader && isSilent(asked.leader)) {
+      const text = `stream ${this.#stream} changed its leader; the records may or may not be stored`;
+      asked.reject(new ClusterError('link-lost', text));
     }
-    return answer;
   }
 
   #take(): readonly Waiting[] {

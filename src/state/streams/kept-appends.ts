@@ -1,14 +1,35 @@
-import type { BacklogStreams, ServedStreams } from '../sinks/api.js';
+import type { BacklogStreams, KeptEvent, ServedStreams } from '../sinks/api.js';
 import { AppendQueue } from './append-queue.js';
 import type { NodeStreamParts } from './stream-context.js';
+import type { NewRecord } from './stream-host.js';
 
 /** Appends the events that wait for their acknowledgement on this node. They become the same records as recorded ones, and have an id. */
-export function createKeptAppends(parts: NodeStreamParts): ServedStreams['append'] & BacklogStreams['append'] {
-  const queues = new Map<string, AppendQueue>();
-  return (stream, { topic, value, headers, source, id }, isOnBeat, key?: string) => {
-    const queue = queues.get(stream) ?? new AppendQueue(stream, parts);
-    queues.set(stream, queue);
-    const head = { source, headers, id, key, edge: parts.edge, missed: undefined };
-    return queue.append({ topic, head, value: parts.codec.encode(value) }, isOnBeat);
+export class KeptAppends {
+  readonly #parts: NodeStreamParts;
+  readonly #queues = new Map<string, AppendQueue>();
+
+  constructor(parts: NodeStreamParts) {
+    this.#parts = parts;
+  }
+
+  readonly append: ServedStreams['append'] = (stream, { event, encoded }, isOnBeat, answer) => {
+    const bytes = encoded?.bytes ?? this.#parts.codec.encode(event.value);
+    if (encoded !== undefined) encoded.bytes = bytes;
+    this.#queueOf(stream).add(this.#toRecord(event, undefined, bytes), isOnBeat, answer);
   };
+
+  readonly appendToBacklog: BacklogStreams['append'] = (stream, event, isOnBeat, key) => {
+    const record = this.#toRecord(event, key, this.#parts.codec.encode(event.value));
+    return new Promise<void>((resolve, reject) => this.#queueOf(stream).add(record, isOnBeat, { resolve, reject }));
+  };
+
+  #toRecord({ topic, headers, source, id }: KeptEvent, key: string | undefined, value: Uint8Array): NewRecord {
+    return { topic, head: { source, headers, id, key, edge: this.#parts.edge, missed: undefined }, value };
+  }
+
+  #queueOf(stream: string): AppendQueue {
+    let queue = this.#queues.get(stream);
+    if (queue === undefined) this.#queues.set(stream, (queue = new AppendQueue(stream, this.#parts)));
+    return queue;
+  }
 }

@@ -39,6 +39,7 @@ import type { StartPoint } from './reading/start-point.js';
 import { reportMissingFiles } from './report-drops.js';
 import type {
   AppendResult,
+  AppendWishes,
   ChunkSource,
   ConsumerRequest,
   MemberPort,
@@ -380,7 +381,11 @@ export class LocalStreams implements StreamHost {
     await this.closed.whenDeleted(name);
   }
 
-  async append(name: string, records: readonly ReceivedRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
+  async append(
+    name: string,
+    records: readonly ReceivedRecord[],
+    { beatOf }: AppendWishes = {},
+  ): Promise<readonly AppendResult[]> {
     const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
     if (others !== undefined) await others;
     return this.#find(name).leader.appendAll(records);

@@ -14,7 +14,7 @@ import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { createBacklogStreams } from './backlog-streams.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
-import { createKeptAppends } from './kept-appends.js';
+import { KeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
 import type { CopiedScheduler } from './copied-scheduler.js';
 import { LeaderConflicts } from './leader-conflicts.js';
@@ -132,10 +132,10 @@ export class NodeStreams implements Streams {
       forgetRemoved: (name) => this.forgetRemoved(name),
       checkKnown: (name) => this.#checkKnown(name),
     });
-    const append = createKeptAppends(this.#streamParts);
+    const { append, appendToBacklog } = new KeptAppends(this.#streamParts);
     parts.sinks?.serveStreams({
       append,
-      backlogs: createBacklogStreams(this, append),
+      backlogs: createBacklogStreams(this, appendToBacklog),
       replicasOf: (stream) => {
         // While a leader is away, the directory may not know its last followers.
         const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];

@@ -6,6 +6,7 @@ import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type {
   AppendResult,
+  AppendWishes,
   ChunkSource,
   ConsumerRequest,
   MemberPort,
@@ -38,12 +39,19 @@ export class RemoteStreams implements StreamHost {
     this.#node = node;
   }
 
-  async append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
+  async append(
+    stream: string,
+    records: readonly NewRecord[],
+    { beatOf, isBrief }: AppendWishes = {},
+  ): Promise<readonly AppendResult[]> {
     const options = { node: this.#node };
     // A lone record gains nothing, and it may be too large to copy it once more.
     if (records.length > 1 && this.#plainCallsLeft === 0) {
       const packed = packRecords(records);
-      const results = await this.#ask(this.#client.append({ stream, records: [], packed, beatOf }, options));
+      const results = await this.#ask(this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options));
+      const [only] = results;
+      const isForAll = isBrief === true && results.length === 1 && only !== undefined && 'sequence' in only;
+      if (isForAll) return records.map(() => only);
       if (results.length > 0) return results.map(toResult);
       this.#plainCallsLeft = plainCalls;
     }

@@ -37,6 +37,8 @@ interface SentAppend {
   readonly packed?: Uint8Array;
   /** Earlier releases neither send nor read it. */
   readonly beatOf?: string | undefined;
+  /** If all records are stored, the only result is the receipt of the last one. Earlier releases ignore it, and send all receipts. */
+  readonly isBrief?: boolean | undefined;
 }
 
 /** Records of another log for a stream. */

@@ -77,6 +77,8 @@ export class StreamDirectory {
   readonly #own = new Map<string, StreamPlace>();
   /** The place that the memory was last compared with. */
   readonly #compared = new Map<string, StreamPlace>();
+  /** The leaders that are present, until a row of their stream changes. Each batch of records asks for its leader. */
+  readonly #found = new Map<string, StreamPlace & { readonly present: true }>();
   readonly #ownWishes = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
 
@@ -86,7 +88,9 @@ export class StreamDirectory {
     this.#memory = memory ?? createMemory();
     for (const name of this.names()) this.find(name);
     this.#unlisten = table.listen((change) => {
+      if (change.kind === 'gone') this.#found.clear();
       if (change.kind === 'gone' || isNodeRow(change.key)) return;
+      this.#found.delete(change.key);
       const place = this.find(change.key);
       // The leader is there and has removed it. A replicated stream may only be moving.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
@@ -97,11 +101,15 @@ export class StreamDirectory {
 
   /** The leader that is present, else the one that is remembered. Of several, the one that keeps the stream. */
   find(name: string): (StreamPlace & { readonly present: boolean }) | undefined {
+    const known = this.#found.get(name);
+    if (known !== undefined) return known;
     let best: StreamPlace | undefined;
     for (const place of this.present(name)) if (best === undefined || isBefore(place, best)) best = place;
     if (best !== undefined) {
       this.#remember(name, best);
-      return Object.assign({}, best, { present: true });
+      const found = Object.assign({}, best, { present: true } as const);
+      this.#found.set(name, found);
+      return found;
     }
     const remembered = read(this.#memory.get(name));
     return remembered === undefined ? undefined : { ...remembered, present: false };
@@ -196,6 +204,7 @@ export class StreamDirectory {
   claim(name: string, claim: Omit<StreamPlace, 'home'>): void {
     const place = { home: this.#self, ...claim };
     this.#own.set(name, place);
+    this.#found.delete(name);
     this.#table.set(name, write(place));
     this.#remember(name, place);
     this.#ownChanges.tell(name);
@@ -203,6 +212,7 @@ export class StreamDirectory {
 
   withdraw(name: string): void {
     this.#own.delete(name);
+    this.#found.delete(name);
     this.#table.remove(name);
     this.#ownChanges.tell(name);
   }
@@ -216,6 +226,7 @@ export class StreamDirectory {
   /** Forgets the leader that is remembered. A leader that is present still counts. */
   forgetLeader(name: string): void {
     this.#compared.delete(name);
+    this.#found.delete(name);
     this.#memory.delete(name);
   }
 

@@ -95,16 +95,21 @@ export interface ConsumerRequest {
   readonly takesTurns?: boolean;
 }
 
+/** How a batch of records is appended. */
+export interface AppendWishes {
+  /** The node on whose beat they travel. They may then wait for those of other nodes. */
+  readonly beatOf?: string | undefined;
+  /** Nobody reads their receipts. If all are stored, each result may be the receipt of the last one. */
+  readonly isBrief?: boolean | undefined;
+}
+
 /**
  * The streams of one leader, as the others use them: called directly on the leader itself, and through the internal service from other nodes. Every
  * method rejects with `not-found` for a stream that does not live there.
  */
 export interface StreamHost {
-  /**
-   * Stores records in order. One that is refused does not keep the others from being stored. `beatOf` names the node on whose beat they travel;
-   * they may then wait for those of other nodes.
-   */
-  append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]>;
+  /** Stores records in order. One that is refused does not keep the others from being stored. */
+  append(stream: string, records: readonly NewRecord[], wishes?: AppendWishes): Promise<readonly AppendResult[]>;
   /** Only on the leader itself: stores one record without a call. */
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;

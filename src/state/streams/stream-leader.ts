@@ -5,7 +5,7 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { ReceivedRecord } from './machine/packed-records.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
-import type { AppendReceipt, StreamDefinition } from './api.js';
+import type { AppendReceipt, StreamDefinition, StreamRetention } from './api.js';
 import { retentionOf } from './definition.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
@@ -36,6 +36,8 @@ export class StreamLeader {
   readonly definition: StreamDefinition;
   readonly log: Log;
   readonly #durability: Durability;
+  /** Only for a stream that refuses records at its limits. */
+  readonly #refusingAt: Partial<StreamRetention> | undefined;
   /** Set for a replicated stream. */
   readonly copied: CopiedStorage | undefined;
   readonly #capacity: IndexCapacity | undefined;
@@ -73,6 +75,8 @@ export class StreamLeader {
       this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
     }
     this.#durability = durabilities[syncOf(definition)];
+    const refuses = definition.whenFull === 'refuse' && definition.retention !== undefined;
+    this.#refusingAt = refuses ? retentionOf(definition) : undefined;
   }
 
   get indexPlace(): IndexPlace {
@@ -97,7 +101,7 @@ export class StreamLeader {
       // A write that failed may have reached the disk in part, with this record.
       throw begun(ClusterError.from(error, 'disk-failed'));
     }
-    return this.#withCopies(receipt);
+    return this.copied === undefined ? receipt : withCopies(receipt, this.copied.copies());
   }
 
   /** Like `append` for each record, but all of them wait for one promise. */
@@ -120,7 +124,10 @@ export class StreamLeader {
       const failure = { error: begun(ClusterError.from(error, 'disk-failed')) };
       return results.map((result) => ('error' in result ? result : failure));
     }
-    return results.map((result) => ('error' in result ? result : this.#withCopies(result)));
+    const copies = this.copied?.copies();
+    return copies === undefined
+      ? results
+      : results.map((result) => ('error' in result ? result : withCopies(result, copies)));
   }
 
   /** Writes a record, unless the stream has its id. The receipt holds when `stored()` resolves. */
@@ -130,11 +137,6 @@ export class StreamLeader {
     if (sequence !== undefined) return { sequence, repeated: true };
     if (expect !== undefined) this.#checkNewest(topic, expect);
     return { sequence: this.write(record), repeated: false };
-  }
-
-  #withCopies(receipt: AppendReceipt): AppendReceipt {
-    if (this.copied === undefined) return receipt;
-    return { sequence: receipt.sequence, repeated: receipt.repeated, copies: this.copied.copies() };
   }
 
   /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
@@ -211,9 +213,8 @@ export class StreamLeader {
   }
 
   hasCapacity(): boolean {
-    const { whenFull, retention } = this.definition;
-    if (whenFull !== 'refuse' || retention === undefined) return true;
-    const { events = Infinity, bytes = Infinity } = retentionOf(this.definition);
+    if (this.#refusingAt === undefined) return true;
+    const { events = Infinity, bytes = Infinity } = this.#refusingAt;
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
@@ -324,6 +325,10 @@ function headToBytes(head: RecordHead): Uint8Array {
   writeRecordHead(headWriter, head);
   lastHead.head = head;
   return (lastHead.bytes = headWriter.view());
+}
+
+function withCopies({ sequence, repeated }: AppendReceipt, copies: number): AppendReceipt {
+  return { sequence, repeated, copies };
 }
 
 function toFailure(error: unknown): { readonly error: ClusterError } {

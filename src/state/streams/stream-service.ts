@@ -4,17 +4,18 @@ import type { Sinks } from '../sinks/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import { findPackedRecords } from './machine/packed-records.js';
 import type { LocalStreams } from './local-streams.js';
-import type { ChunkSource, MemberPort } from './stream-host.js';
+import type { AppendResult, ChunkSource, MemberPort } from './stream-host.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */
 export function streamHandlers(local: LocalStreams, sinks?: Sinks): ServiceHandlers<StreamMethods> {
   return {
-    append: async ({ stream, records, packed, beatOf }) => {
+    append: async ({ stream, records, packed, beatOf, isBrief }) => {
       const given = packed === undefined ? records : findPackedRecords(packed);
-      const results = given === undefined ? [] : await local.append(stream, given, beatOf);
-      return results.map((result) => ('error' in result ? errorToResult(result.error) : result));
+      const results = given === undefined ? [] : await local.append(stream, given, { beatOf });
+      if (isBrief === true && !results.some((result) => 'error' in result)) return results.slice(-1).map(toSentResult);
+      return results.map(toSentResult);
     },
     read: async (request) => chunksOf(await local.read(request)),
     consume: (messages) => serveMember(local, messages),
@@ -35,7 +36,9 @@ export function streamHandlers(local: LocalStreams, sinks?: Sinks): ServiceHandl
   };
 }
 
-function errorToResult(error: ClusterError): SentResult {
+function toSentResult(result: AppendResult): SentResult {
+  if (!('error' in result)) return result;
+  const { error } = result;
   const reason = readField(error.details, 'reason');
   const sent = { code: error.code, text: error.message, mayBeStored: mayHaveRun(error) };
   return typeof reason === 'string' ? { ...sent, reason } : sent;

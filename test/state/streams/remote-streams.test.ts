@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';
+import { ClusterError } from '../../../src/core/errors.js';
+import type { LocalStreams } from '../../../src/state/streams/local-streams.js';
 import { findPackedRecords, type NewRecord } from '../../../src/state/streams/machine/packed-records.js';
 import { RemoteStreams } from '../../../src/state/streams/remote-streams.js';
-import type { StreamMethods } from '../../../src/state/streams/stream-contract.js';
+import type { SentResult, StreamMethods } from '../../../src/state/streams/stream-contract.js';
+import { streamHandlers } from '../../../src/state/streams/stream-service.js';
 
 const head = { source: 'a', id: undefined, key: undefined, edge: undefined, headers: {}, missed: undefined };
 const record: NewRecord = { topic: '/a', head, value: Uint8Array.of(1) };
@@ -29,6 +32,27 @@ describe('appends to another node', () => {
         ['packed', 'plain'],
       ],
     );
+  });
+
+  it('get one receipt for records whose receipts nobody reads, but each result if one of them has failed', async () => {
+    const stored = [1, 2].map((sequence) => ({ sequence, repeated: false }));
+    const refused = { error: new ClusterError('too-large', 'no') };
+    for (const [results, isBrief, sentCount] of [
+      [stored, true, 1],
+      [stored, false, 2],
+      [[refused, stored[1]], true, 2],
+    ] as const) {
+      const handlers = streamHandlers({ append: async () => results } as unknown as LocalStreams);
+      const counts: number[] = [];
+      const append: ServiceClient<StreamMethods>['append'] = async (request) => {
+        const sent = (await handlers.append(request, undefined as never)) as readonly SentResult[];
+        counts.push(sent.length);
+        return sent;
+      };
+      const remote = new RemoteStreams({ append } as ServiceClient<StreamMethods>, 'b');
+      const failures = (await remote.append('s', [record, record], { isBrief })).map((result) => 'error' in result);
+      assert.deepEqual([counts, failures], [[sentCount], [results[0] === refused, false]]);
+    }
   });
 
   it('take the old form for an earlier release, and find out when it was upgraded', async () => {

@@ -106,6 +106,7 @@ export class ClusterOutlet implements Outlet {
 
   start(): void {
     this.#peers.routes.followers = this.#core.followers;
+    this.#peers.routes.onChange = () => void (this.#core.audience.revision += 1);
     const { links, membership } = this.#deps;
     this.#isRunning = true;
     this.#unlisten = [
@@ -170,6 +171,11 @@ export class ClusterOutlet implements Outlet {
 
   findOverlap(patterns: readonly TopicPattern[]): PeerRoute {
     return this.#peers.routes.findOverlap(patterns);
+  }
+
+  hasReceivers(route: Route, bypassed: readonly string[]): boolean {
+    const { peers, lanes } = withoutBypassed(this.#asRoute(route), bypassed);
+    return peers.length + lanes.length > 0;
   }
 
   send(message: Outgoing): SendResult {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../core/clock.js';
 import { assert } from '../../../core/assert.js';
-import type { BusForwarding, BusSubscription, Forwarded, PublishOptions, WantedPatterns } from '../api.js';
+import type { BusAudience, BusForwarding, BusSubscription, Forwarded, PublishOptions, WantedPatterns } from '../api.js';
 import type { BusCore } from '../bus-core.js';
 import { noHeaders, SharedEvent } from '../event.js';
 import { isElecting } from '../publisher.js';
@@ -23,12 +23,14 @@ export interface ForwardingDeps {
 
 /** The bus as a broker uses it: very many patterns, and a confirmation for most events. */
 export class Forwarding implements BusForwarding {
+  readonly audience: BusAudience;
   readonly #deps: ForwardingDeps;
   /** By the nodes that must confirm, so that a node that hangs delays only its own events. */
   readonly #confirmations = new Map<Peer | string, SharedConfirmation>();
 
   constructor(deps: ForwardingDeps) {
     this.#deps = deps;
+    this.audience = deps.core.audience;
   }
 
   narrow(subscription: BusSubscription): WantedPatterns {

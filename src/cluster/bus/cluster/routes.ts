@@ -56,6 +56,8 @@ export interface PeerRouteGroup extends RouteGroup {
 /** Finds the nodes that subscribed to a topic: an index of all peers' interest rows. */
 export class Routes {
   followers: Followers | undefined;
+  /** Called when rows change. */
+  onChange: (() => void) | undefined;
   readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
   readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((wants) => wants);
   /** The value of the last pattern row, and its decoded form. */
@@ -105,6 +107,7 @@ export class Routes {
   }
 
   remove(peer: Peer, keyText: string): void {
+    this.onChange?.();
     const key = findInterestKey(keyText);
     if (key?.kind === 'hashed' || key?.kind === 'indexed') {
       this.#setBucket(peer, key, undefined);
@@ -119,6 +122,7 @@ export class Routes {
 
   /** Removes all rows of a peer. */
   clear(peer: Peer): void {
+    this.onChange?.();
     for (const [key, want] of peer.interest) {
       const trie = findInterestKey(key)?.kind === 'requests' ? this.#requests : this.#events;
       for (const pattern of patternsOf(want)) trie.remove(pattern, want);

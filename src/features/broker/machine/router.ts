@@ -41,6 +41,12 @@ export class Router {
   /** The clients of topics that were used lately. Every change of a subscription or of what a client may read clears it. */
   #known = new Map<string, readonly Target[]>();
   #searches = 0;
+  readonly #onChange: (() => void) | undefined;
+
+  /** `onChange` is called when a topic may have other clients. */
+  constructor(onChange?: () => void) {
+    this.#onChange = onChange;
+  }
 
   /** Adds a subscription that is not shared, or replaces the one with the same filter. */
   add(session: ClientSession, subscription: Subscription): void {
@@ -101,6 +107,11 @@ export class Router {
     return targets.length;
   }
 
+  /** True if `route` would find a client. */
+  has(topic: string): boolean {
+    return (this.#known.get(topic) ?? this.#find(topic)).length > 0;
+  }
+
   #find(topic: string): readonly Target[] {
     const search = (this.#searches += 1);
     const targets: Target[] = [];
@@ -128,6 +139,7 @@ export class Router {
 
   /** MUST be called when the `mayRead` of a subscription may give other answers. */
   forget(): void {
+    this.#onChange?.();
     if (this.#known.size > 0) this.#known = new Map();
   }
 }

@@ -1,10 +1,8 @@
-import type { Clock } from '../../../core/clock.js';
 import type { DeviceRef } from '../api/device.js';
 import type { HistoryNotes } from '../api/history-notes.js';
 
 /** What `ArrivalTimes` needs. */
 export interface ArrivalDeps {
-  readonly clock: Clock;
   /** Without it no product has a history. */
   readonly notes?: Pick<HistoryNotes, 'isOn' | 'isRecorded'> | undefined;
   /** Counts and logs a part of a message that is not used. */
@@ -34,8 +32,7 @@ export class ArrivalTimes {
   }
 
   /** `key` is the same for all messages of the device. */
-  take(device: DeviceRef, key: string): number {
-    const nowMs = this.#deps.clock.wallMs();
+  take(device: DeviceRef, key: string, nowMs: number): number {
     if (nowMs !== this.#nowMs) this.#moveTo(nowMs);
     if (!this.#isOn) return nowMs;
     const timeMs = this.#follow(device, this.#young.get(key) ?? this.#old.get(key) ?? -Infinity, nowMs);

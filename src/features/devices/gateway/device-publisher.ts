@@ -1,8 +1,9 @@
 import { eventTopic, reportTopic } from '../api/device-topic.js';
+import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
-import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
+import type { DurablePublisher, KeepOptions, KeepOutcome, TopicMemo } from '../../../state/sinks/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { KeptReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
@@ -26,6 +27,7 @@ type Sender = Pick<DeviceSession, 'device' | 'client'>;
 
 /** What publishing needs. */
 export interface PublisherDeps extends ArrivalDeps {
+  readonly clock: Clock;
   readonly bus: BusApi;
   readonly durablePublisher?: DurablePublisher | undefined;
   readonly hold?: MessageHold | undefined;
@@ -53,9 +55,20 @@ interface TimedMessage {
   readonly report: KeptReport | undefined;
 }
 
+/** A message as the bus gets it. */
+interface DeviceEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly key: string;
+  readonly headers: TransportMessage['headers'];
+}
+
+type Published = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
+
 /** What an acknowledgement waits for. */
 interface Awaiting {
-  readonly published: MessageOutcome | Promise<MessageOutcome>;
+  readonly topic: string;
+  readonly published: Published;
   /** Of the latest values, and of the progress of a rollout. */
   readonly backups: readonly (Promise<boolean> | undefined)[];
 }
@@ -89,17 +102,18 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timed = this.#toTimed(session.device, known, decoded);
     if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
-    const outcome = this.#publish(session, known, timed, message);
+    const outcome = this.#publishPlain(session, toEvent(session, known, timed, message));
     // Nobody sends it again, so a slow subscriber must not hold back the latest values.
     if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
     return outcome;
   }
 
   #toTimed(device: DeviceRef, known: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
-    const ownMs = this.#findOwnTime(device, decoded.timeMs);
-    const timeMs = ownMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device));
+    const nowMs = this.#deps.clock.wallMs();
+    const ownMs = this.#findOwnTime(device, decoded.timeMs, nowMs);
+    const timeMs = ownMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device), nowMs);
     const order = known?.attached.nextOrder(ownMs);
-    const report = known && decoded.kind === 'report' ? this.#toKept(decoded, timeMs, order) : undefined;
+    const report = known && decoded.kind === 'report' ? toKept(decoded, timeMs, order, nowMs) : undefined;
     return { decoded, timeMs, order, report };
   }
 
@@ -111,7 +125,9 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     const settle = timed.report && known?.attached.offer(timed.report);
-    const published = this.#publish(session, known, timed, message);
+    const event = toEvent(session, known, timed, message);
+    const memo = timed.decoded.kind === 'report' ? known : undefined;
+    const published = this.#keep(event, memo, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
       timed.report && known?.attached.backUp?.(),
       this.#deps.hold?.keep?.(session.device, timed.decoded),
@@ -121,7 +137,7 @@ export class DevicePublisher {
       settle?.(isAccepted(outcome));
     };
     if (typeof published !== 'string' || backups.some(Boolean)) {
-      return this.#awaitAll(session, message.topic, { published, backups }, end);
+      return this.#awaitAll(session, message.topic, { topic: event.topic, published, backups }, end);
     }
     end(published);
     return published;
@@ -130,16 +146,17 @@ export class DevicePublisher {
   /** `end` runs before the transport acknowledges, also after a rejection. */
   async #awaitAll(
     session: Sender,
-    topic: string,
-    { published, backups }: Awaiting,
+    ownTopic: string,
+    { topic, published, backups }: Awaiting,
     end: (outcome: MessageOutcome | undefined) => void,
   ): Promise<MessageOutcome> {
     let outcome: MessageOutcome | undefined;
     try {
-      const result = await published;
+      const answer = await published;
+      const result = typeof answer === 'string' ? answer : this.#onKept(session, topic, answer);
       for (const backup of isAccepted(result) ? backups : []) {
         if (backup === undefined || (await backup)) continue;
-        return (outcome = this.#deps.refuse(session, topic, 'retry', 'no backup has stored its latest values'));
+        return (outcome = this.#deps.refuse(session, ownTopic, 'retry', 'no backup has stored its latest values'));
       }
       return (outcome = result);
     } finally {
@@ -147,59 +164,37 @@ export class DevicePublisher {
     }
   }
 
-  #publish(
-    session: Sender,
-    known: ReportingDevice | undefined,
-    { decoded, timeMs, order }: TimedMessage,
+  /** Returns `undefined` if no sink waits for the event. */
+  #keep(
+    { topic, value, key, headers }: DeviceEvent,
+    memo: TopicMemo | undefined,
+    decoded: PublishedMessage,
     message: TransportMessage,
-  ): MessageOutcome | Promise<MessageOutcome> {
+  ): Promise<KeepOutcome> | undefined {
     const { durablePublisher } = this.#deps;
-    const { id } = session.device;
-    const product = session.client.tenant === undefined ? session.device.product : toOwnName(session.device.product);
-    const key = known?.orderKey ?? orderKeyOf(session.device);
-    const topic =
-      decoded.kind === 'report'
-        ? (known?.reportTopic ?? reportTopic(session.device))
-        : eventTopic(session.device, decoded.event);
-    const value =
-      decoded.kind === 'report'
-        ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
-        : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
-    const given = toEventHeaders(message);
-    const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
-    const options = { key, headers };
-    if (message.qos > 0 && durablePublisher?.isNeeded(topic) === true) {
-      const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };
-      return durablePublisher
-        .keep(topic, withOwnBytes(value), keepOptions)
-        .then((kept) => this.#onKept(session, topic, kept));
-    }
+    if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
+    const id = findReportId(message, decoded);
+    // The bus must check the headers of a device. The key is a part of the topic, and our own headers are short.
+    const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, ...this.#keepOptions };
+    return durablePublisher.keep(topic, withOwnBytes(value, decoded), options);
+  }
+
+  #publishConfirmed(session: Sender, event: DeviceEvent): MessageOutcome | Promise<MessageOutcome> {
+    const { level } = this.#acknowledge;
+    if (level === 'accepted') return this.#publishPlain(session, event);
+    return this.#confirm(session, event, level).catch((error: unknown) => this.#onFault(session, event.topic, error));
+  }
+
+  #publishPlain(session: Sender, { topic, value, key, headers }: DeviceEvent): MessageOutcome {
     try {
-      if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
-        return this.#confirm(session, topic, value, options).catch((error: unknown) =>
-          this.#onFault(session, topic, error),
-        );
-      }
-      return this.#onAccepted(session, topic, this.#deps.bus.publish(topic, value, options));
+      return this.#onAccepted(session, topic, this.#deps.bus.publish(topic, value, { key, headers }));
     } catch (error) {
       return this.#onFault(session, topic, error);
     }
   }
 
-  #toKept(decoded: PublishedMessage & { kind: 'report' }, timeMs: number, order: ReportOrder | undefined): KeptReport {
-    // Where only times order values, a clock that is ahead must not hide later ones, and a time in whole seconds can mean the end of its second.
-    const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
-    return {
-      properties: goodValues(decoded.properties, decoded.quality),
-      timeMs: Math.min(endMs, this.#deps.clock.wallMs()),
-      isPartial: decoded.partial === true,
-      order,
-    };
-  }
-
-  #findOwnTime(device: DeviceRef, count: number | undefined): number | undefined {
+  #findOwnTime(device: DeviceRef, count: number | undefined, nowMs: number): number | undefined {
     if (count === undefined) return undefined;
-    const nowMs = this.#deps.clock.wallMs();
     const timeMs = findReportTimeMs(count, nowMs);
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
@@ -236,14 +231,12 @@ export class DevicePublisher {
 
   async #confirm(
     session: Sender,
-    topic: string,
-    value: unknown,
-    options: { key: string; headers: Readonly<Record<string, string>> },
+    { topic, value, key, headers }: DeviceEvent,
+    level: ConfirmLevel,
   ): Promise<MessageOutcome> {
-    const { level, timeoutMs } = this.#acknowledge;
+    const { timeoutMs } = this.#acknowledge;
     const { bus, counters } = this.#deps;
-    const confirmed = level === 'accepted' ? 'written' : level;
-    const report = await bus.publishConfirmed(topic, value, { level: confirmed, timeoutMs, ...options });
+    const report = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
     counters.published += 1;
     if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) {
       return this.#deps.refuse(session, topic, 'retry', unconfirmedText);
@@ -256,6 +249,47 @@ export class DevicePublisher {
     const { code, message } = ClusterError.from(error, 'internal');
     return this.#deps.refuse(session, topic, outcomeOf(code), message);
   }
+}
+
+function toKept(
+  decoded: PublishedMessage & { kind: 'report' },
+  timeMs: number,
+  order: ReportOrder | undefined,
+  nowMs: number,
+): KeptReport {
+  // Where only times order values, a clock that is ahead must not hide later ones, and a time in whole seconds can mean the end of its second.
+  const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
+  return {
+    properties: goodValues(decoded.properties, decoded.quality),
+    timeMs: Math.min(endMs, nowMs),
+    isPartial: decoded.partial === true,
+    order,
+  };
+}
+
+function toEvent(
+  { device, client }: Sender,
+  known: ReportingDevice | undefined,
+  { decoded, timeMs, order }: TimedMessage,
+  message: TransportMessage,
+): DeviceEvent {
+  const { id } = device;
+  const product = client.tenant === undefined ? device.product : toOwnName(device.product);
+  const key = known?.orderKey ?? orderKeyOf(device);
+  const topic =
+    decoded.kind === 'report' ? (known?.reportTopic ?? reportTopic(device)) : eventTopic(device, decoded.event);
+  const value =
+    decoded.kind === 'report'
+      ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
+      : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
+  const given = toEventHeaders(message);
+  const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
+  return { topic, value, key, headers };
+}
+
+function hasHeaders({ headers }: TransportMessage): boolean {
+  for (const _ in headers) return true;
+  return false;
 }
 
 function isAccepted(outcome: unknown): boolean {
@@ -330,8 +364,9 @@ function hasProtoKey(value: unknown, depth: number): boolean {
 }
 
 /** Bytes in a value may be a part of the payload, which is valid only during the call. */
-function withOwnBytes(value: unknown): unknown {
-  return hasBytes(value, dataDepthMax) && findDataFault(value) === undefined ? cloneData(value) : value;
+function withOwnBytes(value: unknown, decoded: PublishedMessage): unknown {
+  const given = decoded.kind === 'report' ? decoded.properties : decoded.data;
+  return hasBytes(given, dataDepthMax) && findDataFault(value) === undefined ? cloneData(value) : value;
 }
 
 function hasBytes(value: unknown, depth: number): boolean {

@@ -12,6 +12,7 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
+import { JsonProtocol } from './json-protocol.js';
 import { tenantProtocol } from './tenant-protocol.js';
 
 /**
@@ -31,7 +32,10 @@ export class GuardedProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
-      return this.#check(this.#of(client).decode(message, client), client);
+      const protocol = this.#of(client);
+      const decoded = protocol.decode(message, client);
+      // The compiler has checked the results of the default protocol.
+      return protocol.decode === JsonProtocol.prototype.decode ? decoded : this.#check(decoded, client);
     } catch (error) {
       return this.#threw('decode', error, client);
     }

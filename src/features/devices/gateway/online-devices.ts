@@ -1,5 +1,6 @@
 import { hashText } from '../../../core/hash.js';
 import { SplitMap } from '../../../core/collections/split-map.js';
+import type { TopicMemo } from '../../../state/sinks/api.js';
 import { reportTopic } from '../api/device-topic.js';
 import type {
   ClientEnd,
@@ -35,8 +36,8 @@ export interface OnlineDevicesDeps {
   readonly onGone: (session: DeviceSession) => void;
 }
 
-/** What is the same for all reports of a device. */
-export interface ReportingDevice {
+/** What is the same for all reports of a device. The memo is that of `reportTopic`. */
+export interface ReportingDevice extends TopicMemo {
   readonly reportTopic: string;
   readonly orderKey: string;
   readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
@@ -156,7 +157,13 @@ export class OnlineDevices {
       offer: (report) => outbox.offer(name, report),
       backUp: () => outbox.backups?.cover(name),
     };
-    return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached };
+    return {
+      reportTopic: reportTopic(device),
+      orderKey: orderKeyOf(device),
+      attached,
+      memoRevision: -1,
+      onlySinks: undefined,
+    };
   }
 
   /** Whether the name has a product, or has reported in its present session. */
@@ -205,6 +212,8 @@ export class OnlineDevices {
       reportTopic: reportTopic(device),
       orderKey: orderKeyOf(device),
       hasReported: false,
+      memoRevision: -1,
+      onlySinks: undefined,
     };
     this.#states.set(session, state);
     allStates[session.epoch % allStates.length]?.set(session, state);

@@ -38,7 +38,7 @@ export class InboxFollower {
     this.#ledger = ledger;
     this.#compactor = compactor;
     this.#end = end;
-    this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap');
+    this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap', false);
     this.#pause = createYield(parts.clock);
     this.#times = new OwnTimes(ledger.manifest.lastTimes);
     this.#position = ledger.manifest.inboxNext;

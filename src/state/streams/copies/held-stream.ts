@@ -338,7 +338,7 @@ export class HeldStream {
         this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
       }
     }
-    await Promise.all([this.log.stored(), changes.length > 0 ? store.stored() : undefined]);
+    await (changes.length > 0 ? Promise.all([this.log.stored(), store.stored()]) : this.log.stored());
     this.keepFrom(first);
     // This also applies the limits of the stream, but to the files here. What the leader deleted only for its full disk stays.
     if (first > this.log.first) this.log.trim(released);

@@ -76,6 +76,20 @@ export function readRecordHead(bytes: Uint8Array, start: number, end: number): R
   return reader.ok && reader.remaining === 0 ? { source, id, key, edge, headers, missed } : undefined;
 }
 
+/** Like `readRecordHead` for a reader that needs only to know the records that are no events. It gives all others the same empty head. */
+export function readMissedHead(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
+  return start < end && ((bytes[start] ?? 0) & flagMissed) === 0 ? emptyHead : readRecordHead(bytes, start, end);
+}
+
+const emptyHead: RecordHead = {
+  source: '',
+  id: undefined,
+  key: undefined,
+  edge: undefined,
+  headers: noHeaders,
+  missed: undefined,
+};
+
 /** Checks a head like `readRecordHead`, but decodes only its id. `undefined` also if it has none, or is that of a gap. */
 export function findEncodedHead(bytes: Uint8Array, start: number, end: number): EncodedHead | undefined {
   const flags = bytes[start] ?? 0;

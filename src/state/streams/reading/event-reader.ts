@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import { type RecordHead, RecordHeadReader } from '../machine/record-head.js';
+import { readMissedHead, type RecordHead, RecordHeadReader } from '../machine/record-head.js';
 import type { LaneDecoder } from '../../../io/codec/api.js';
 import { rememberBytes } from '../../../io/codec/known-bytes.js';
 import type { LogBatch } from '../../../io/storage/log.js';
@@ -17,12 +17,14 @@ export type ValueDecoder = Pick<LaneDecoder, 'decode' | 'decodeInSlices'>;
 export class EventReader {
   readonly #decoder: ValueDecoder;
   readonly #ifUndecodable: 'throw' | 'gap';
-  readonly #heads = new RecordHeadReader();
+  readonly #heads: Pick<RecordHeadReader, 'read'>;
   readonly #cursor = new RecordCursor();
   /** What `prepare` has decoded. */
   #prepared: { readonly sequence: number; readonly value: unknown } | undefined;
 
-  constructor(decoder: ValueDecoder, ifUndecodable: 'throw' | 'gap' = 'throw') {
+  /** Without `readsHeads`, the events have no source, headers, id, key and edge. */
+  constructor(decoder: ValueDecoder, ifUndecodable: 'throw' | 'gap' = 'throw', readsHeads = true) {
+    this.#heads = readsHeads ? new RecordHeadReader() : { read: readMissedHead };
     this.#ifUndecodable = ifUndecodable;
     this.#decoder = decoder;
   }
