@@ -1,16 +1,20 @@
 import { after, type Clock, setSharedTimer } from '../../core/clock.js';
 
-/** The longest wait of a report for others. */
+/** The longest wait of a report for others, while batches are stored quickly. */
 export const beatMs = 20;
+/** The beat doubles up to this, so that the beats of all nodes still coincide. */
+export const beatMsMax: number = 16 * beatMs;
 /** A batch of this size is not worth more waiting. */
 const eventsMax = 128;
 /** An open event counts for one or two of these periods. After that it waits for a sink that is stuck, and shows nothing about the load. */
 const periodMs = 100;
 
-/** The open events that began in one period. */
+/** The open events that began in one period, or were held for one batch. */
 class OpenEvents {
   readonly sinceMs: number;
   count = 0;
+  /** Called when the next of them ends. */
+  onFirstEnd: (() => void) | undefined;
 
   constructor(sinceMs: number) {
     this.sinceMs = sinceMs;
@@ -18,6 +22,8 @@ class OpenEvents {
 
   readonly end = (): void => {
     this.count -= 1;
+    this.onFirstEnd?.();
+    this.onFirstEnd = undefined;
   };
 }
 
@@ -25,11 +31,17 @@ class OpenEvents {
  * Lets the reports of many devices travel together. A report costs little; the writes, syncs and turns of the event loop around it cost much, and
  * a batch needs them once. The beat begins when a report comes while a recent one of an earlier turn is open. So a sender that waits for its
  * answers, also for those of a whole batch, waits for the beat only while others send too.
+ *
+ * The beat grows to the time that a batch takes to be stored. Nodes that are short of CPU time then make fewer batches, which gives that time back,
+ * and no report waits longer for others than for its sinks.
  */
 export class Beat {
   readonly #clock: Clock;
   readonly #runs = new Set<() => void>();
   #isOn = false;
+  #intervalMs = beatMs;
+  /** A moving average of the time from a beat to the first outcome of its batch. The first, because other events may have a sink that is stuck. */
+  #storingMs = 0;
   #open = new OpenEvents(-Infinity);
   #earlier = this.#open;
   #countInTurn = 0;
@@ -62,13 +74,15 @@ export class Beat {
   #beginTurn(): void {
     const now = this.#clock.now();
     this.#clock.afterTurn(this.#endTurn);
-    if (now - this.#open.sinceMs >= periodMs) {
-      this.#earlier = this.#open;
-      this.#open = new OpenEvents(now);
-    }
+    if (!this.#isOn && now - this.#open.sinceMs >= periodMs) this.#beginPeriod(now);
     const earlierCount = now - this.#earlier.sinceMs < 2 * periodMs ? this.#earlier.count : 0;
     if (!this.#isOn && this.#open.count + earlierCount > 0) this.#plan();
     if (this.#isOn) this.#turnCount += 1;
+  }
+
+  #beginPeriod(now: number): void {
+    this.#earlier = this.#open;
+    this.#open = new OpenEvents(now);
   }
 
   readonly #endTurn = (): void => {
@@ -81,7 +95,7 @@ export class Beat {
     const clock = this.#clock;
     this.#isOn = true;
     // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
-    setSharedTimer(clock, after(clock.now(), beatMs - (clock.wallMs() % beatMs)), () => {
+    setSharedTimer(clock, after(clock.now(), this.#intervalMs - (clock.wallMs() % this.#intervalMs)), () => {
       this.#isOn = false;
       if (this.#turnCount > 1) this.#plan();
       this.#turnCount = 0;
@@ -92,7 +106,19 @@ export class Beat {
   #runAll(): void {
     const runs = [...this.#runs];
     this.#runs.clear();
+    if (this.#heldCount > 0) this.#timeBatch();
     this.#heldCount = 0;
     for (const run of runs) run();
+  }
+
+  #timeBatch(): void {
+    const sentMs = this.#clock.now();
+    this.#open.onFirstEnd = () => {
+      // One batch that has waited for a failover must not slow down many later ones.
+      this.#storingMs += (Math.min(this.#clock.now() - sentMs, 2 * beatMsMax) - this.#storingMs) / 4;
+      this.#intervalMs = beatMs;
+      while (2 * this.#intervalMs <= Math.min(this.#storingMs, beatMsMax)) this.#intervalMs *= 2;
+    };
+    this.#beginPeriod(sentMs);
   }
 }

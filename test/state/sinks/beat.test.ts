@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { Beat, beatMs } from '../../../src/state/sinks/beat.js';
+import { after } from '../../../src/core/clock.js';
+import { Beat, beatMs, beatMsMax } from '../../../src/state/sinks/beat.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 function open() {
@@ -13,6 +14,28 @@ function open() {
     return end;
   };
   return { cluster, sent, begin };
+}
+
+/** The function sends a report every 5 ms for 6 s, and returns the time between the last two batches. */
+function createSender(): (storingMs: (index: number) => number) => Promise<number> {
+  const cluster = new SimCluster(1, []);
+  const { simulator } = cluster;
+  const beat = new Beat(simulator);
+  return async (storingMs) => {
+    const sentAt = new Set<number>();
+    for (let index = 0; index < 1200; index += 1) {
+      const end = beat.begin();
+      const send = (): void => {
+        sentAt.add(simulator.now());
+        simulator.setTimer(after(simulator.now(), storingMs(index)), end);
+      };
+      if (beat.isOn) beat.later(send);
+      else send();
+      await cluster.pass(5);
+    }
+    const [before = 0, last = 0] = [...sentAt].slice(-2);
+    return Math.round(last - before);
+  };
 }
 
 describe('the beat of reports', () => {
@@ -57,6 +80,18 @@ describe('the beat of reports', () => {
         assert.equal(!sent.includes('next'), isHeld, `${firstMs} ms and ${openMs} ms`);
       }
     }
+  });
+
+  it('grows to the time in which a batch is stored, and shrinks with it', async () => {
+    const sendFor = createSender();
+    assert.equal(await sendFor(() => 10), beatMs);
+    assert.equal(await sendFor(() => 100), 4 * beatMs);
+    assert.equal(await sendFor(() => 1500), beatMsMax);
+    assert.equal(await sendFor(() => 10), beatMs);
+  });
+
+  it('does not grow for a slow sink that only some reports have', async () => {
+    assert.equal(await createSender()((index) => (index % 2 === 0 ? 10 : 1500)), beatMs);
   });
 
   it('lets a large batch go at the end of its turn', async () => {
