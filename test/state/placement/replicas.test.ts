@@ -3,6 +3,8 @@ import { ClusterError } from '../../../src/core/errors.js';
 import { textToBytes } from '../../../src/core/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
+import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
 import { findGivenUpSlots } from '../../../src/state/placement/api/given-up-slots.js';
@@ -51,6 +53,39 @@ async function measure(from: string): Promise<number> {
 function modes(): readonly boolean[] {
   return Array.from(nodes.roles.values(), ({ isStrict }) => isStrict);
 }
+
+describe('strict keys in a cluster that is slow as a whole', () => {
+  const metrics = new ProcessMetrics();
+
+  async function writeFor(durationMs: number): Promise<void> {
+    const calls: Promise<string>[] = [];
+    for (let atMs = 0; atMs < durationMs; atMs += 100) {
+      calls.push(nodes.send('a', `k${atMs}`, 'word', patient));
+      await nodes.cluster.pass(100);
+    }
+    await nodes.cluster.settle(Promise.all(calls));
+  }
+
+  function countSilent(): number {
+    return Number(/event="copy-silent".* (\d+)$/m.exec(metricsToText(metrics.snapshot()))?.[1] ?? 0);
+  }
+
+  it('keep their replicas, and replace a silent one quickly again afterwards', async () => {
+    await begin(five, { strict: true, slots: 32 }, { copies: 3, metrics });
+    for (const delayMs of [200, 400, 550]) {
+      nodes.cluster.network.faults.setEverywhere({ delayMinMs: delayMs, delayMaxMs: delayMs });
+      await writeFor(3000);
+    }
+    assert.equal(countSilent(), 0);
+
+    nodes.cluster.network.faults.setEverywhere({ delayMinMs: 1, delayMaxMs: 1 });
+    await nodes.cluster.pass(25_000);
+    const [owner, copy] = ranked();
+    nodes.kill(copy, 'silent');
+    assert.ok((await measure(owner)) < 2000);
+    assert.ok(countSilent() > 0);
+  });
+});
 
 describe('strict keys with a slow disk among their replicas', () => {
   async function slowDown(name: string): Promise<void> {

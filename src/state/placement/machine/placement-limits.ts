@@ -68,3 +68,17 @@ export const placementLimits: PlacementLimits = {
   windowBytes: 524_288,
   waitingMax: 65_536,
 };
+
+/** The limits for a cluster that is slow as a whole, see `ReplicaLeases.slowdown`. */
+export function toSlowLimits(slowdown: number): PlacementLimits {
+  const { askAgainMs, askBehindMs, silentMs, restartMs, offerMs, handoverMs } = placementLimits;
+  return {
+    ...placementLimits,
+    askAgainMs: askAgainMs * slowdown,
+    askBehindMs: askBehindMs * slowdown,
+    silentMs: silentMs * slowdown,
+    restartMs: restartMs * slowdown,
+    offerMs: offerMs * slowdown,
+    handoverMs: handoverMs * slowdown,
+  };
+}

@@ -6,7 +6,7 @@ import { noHistory } from './history.js';
 import { ReplicaLeases } from './replica-leases.js';
 import { Lease, leaseAskMs } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
-import { placementLimits } from './placement-limits.js';
+import { placementLimits, toSlowLimits } from './placement-limits.js';
 import type { NodeMessage, SlotMessage } from './placement-messages.js';
 import { Ranking } from './ranking.js';
 import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.js';
@@ -180,6 +180,7 @@ export class PlacementMachine {
     this.#unanswered.clear();
     this.#leaseAskedAt = now;
     this.#askPauseMs = leaseAskMs;
+    this.#adaptLimits();
     for (const node of present.keys()) {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
@@ -188,6 +189,13 @@ export class PlacementMachine {
       this.#unanswered.add(node);
       this.#effects.sendNode(node, { kind: 'lease', question });
     }
+  }
+
+  #adaptLimits(): void {
+    this.#replicaLeases.adapt();
+    const { slowdown } = this.#replicaLeases;
+    const limits = slowdown === 1 ? placementLimits : toSlowLimits(slowdown);
+    for (const { context } of this.roles.values()) context.limits = limits;
   }
 
   #replicaGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {

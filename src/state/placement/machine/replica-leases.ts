@@ -9,6 +9,8 @@ interface ReplicaLease {
   /** Questions that a rest has left out since the last answer. */
   skipped: number;
   isLapsed: boolean;
+  /** Of the last answer. */
+  roundTripMs: number;
 }
 
 /**
@@ -17,6 +19,22 @@ interface ReplicaLease {
  */
 export class ReplicaLeases {
   readonly #leases = new Map<string, ReplicaLease>();
+  #slowdown = 1;
+
+  /**
+   * How many times longer than usual this node waits before it replaces a replica or repeats a question. If most nodes answer late, no spare would
+   * be faster, and the transfers and claims for it would keep the cluster slow after the cause has gone.
+   */
+  get slowdown(): number {
+    return this.#slowdown;
+  }
+
+  /** Called before each question. The lower median leaves out a minority of sick nodes. */
+  adapt(): void {
+    const times = Array.from(this.#leases.values(), ({ roundTripMs }) => roundTripMs).toSorted((a, b) => a - b);
+    const medianMs = times[(times.length - 1) >> 1] ?? 0;
+    this.#slowdown = Math.max(1, Math.min(slowdownMax, medianMs / quickMs), this.#slowdown * slowdownDecay);
+  }
 
   isValid(node: string, now: MonotonicMs): boolean {
     const lease = this.#leases.get(node);
@@ -42,10 +60,11 @@ export class ReplicaLeases {
       trustedAt: never,
       skipped: 0,
       isLapsed: false,
+      roundTripMs: 0,
     };
     this.#leases.set(node, lease);
     lease.skipped += skipped;
-    if (lease.isLapsed || question - lease.question + lease.skipped <= questionsMax) return false;
+    if (lease.isLapsed || question - lease.question + lease.skipped <= questionsMax * this.#slowdown) return false;
     lease.isLapsed = true;
     return true;
   }
@@ -66,6 +85,7 @@ export class ReplicaLeases {
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
     lease.question = Math.max(lease.question, question);
     lease.skipped = 0;
+    lease.roundTripMs = now - sentAt;
     lease.heldFrom = Math.max(lease.heldFrom, sentAt);
     if (isBack) lease.isLapsed = false;
     if (isBroken) return 'broken';
@@ -80,3 +100,8 @@ export class ReplicaLeases {
 /** How long the lease of a replica lasts. Nodes of all releases MUST agree on it. */
 export const replicaLeaseMs = 1500;
 const questionsMax = 7;
+/** The usual limits suit round trips up to this time. */
+const quickMs = 150;
+const slowdownMax = 10;
+/** Halves it in about seven seconds. */
+const slowdownDecay = 0.98;

@@ -63,7 +63,7 @@ export class RoleContext {
   readonly lease: Lease;
   readonly replicaLeases: ReplicaLeases;
   readonly directory: OwnerDirectory;
-  readonly limits: PlacementLimits;
+  limits: PlacementLimits;
   readonly effects: RoleEffects;
   settings: RoleSettings;
   /** Set while the role is strict. */
