@@ -18,7 +18,7 @@ const changesContract = defineService('scalebus.rule-changes', {
 });
 
 /** An owner answers at once. If it is only busy, an earlier end would give it more work. */
-const answerMsMax = 1000;
+const answerMsMax = 5000;
 
 /** Carries the questions of `ChangeQuestions` to the rules of this node and of others. */
 export class PeerQuestions implements RuleQuestions {

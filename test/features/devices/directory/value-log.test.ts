@@ -73,6 +73,19 @@ describe('the log of latest values', function () {
     assert.deepEqual(await read('one'), [{ waiting: 2 }]);
   });
 
+  it('stays on its node while all answers become slow, because another one would need all values', async () => {
+    await begin();
+    const device = fleet.connect('a', 'p/one');
+    for (const delayMs of [1, 200, 550]) {
+      cluster.network.faults.setEverywhere({ delayMinMs: delayMs, delayMaxMs: delayMs });
+      await report(device, { level: delayMs });
+    }
+    assert.deepEqual(
+      names.filter((name) => readLog(name).includes('level')),
+      ['b'],
+    );
+  });
+
   for (const withGateway of [names, ['a', 'b']]) {
     for (const fault of ['slowDisk', 'full', 'hanging'] as const) {
       it(`is on another disk if that of the backup is ${fault}, with ${withGateway.length} gateways @slow`, async () => {

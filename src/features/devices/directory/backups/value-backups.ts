@@ -34,7 +34,7 @@ const backupContract = defineService('scalebus.device-values', {
   },
 });
 
-/** After this time another node is asked. */
+/** After this time another node is asked, while answers are quick. */
 const answerMs = 1000;
 /** When no other node is left to ask, a round waits this long for a slow one. A report can wait for two rounds. */
 const patienceMs = 10_000;
@@ -74,6 +74,8 @@ export class ValueBackups {
   /** The nodes that may hold something, by their names with epochs. Old updates must not stay there: they would bring removed devices back. */
   readonly #asked = new Map<string, string>();
   #round = 0;
+  /** The longest of the recent waits for a backup. A new backup must get all values, which only adds load if the whole cluster is slow. */
+  #slowestMs = 0;
   #isRetryPlanned = false;
   /** The devices that the backups hold. */
   readonly #sent = new Set<string>();
@@ -179,7 +181,8 @@ export class ValueBackups {
     const { clock } = this.#context;
     const untilMs = clock.now() + patienceMs;
     const hasOthers = this.#listOthers().length > 0;
-    for (let timeoutMs = hasOthers ? answerMs : patienceMs; !this.#isStopped; timeoutMs *= 2) {
+    const firstMs = hasOthers ? Math.max(answerMs, 4 * this.#slowestMs) : patienceMs;
+    for (let timeoutMs = firstMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
       // A node that the others have left meanwhile may be partitioned.
       if (leftMs <= 0 || (hasOthers && this.#listOthers().length === 0)) break;
@@ -266,7 +269,9 @@ export class ValueBackups {
     try {
       for (let at = 1; at <= calls; at += 1) {
         const updates = this.#collect(names.slice((at - 1) * devicesPerBatch, at * devicesPerBatch));
+        const sentMs = clock.now();
         await this.#call(request, updates, isWhole && at === calls);
+        this.#slowestMs = Math.max(clock.now() - sentMs, 0.98 * this.#slowestMs);
       }
       if (!skipsSync) this.#avoidedUntil.delete(node);
       return true;
