@@ -12,6 +12,8 @@ export interface Concern {
   readonly message: string;
   /** What the operator can do. */
   readonly remedy: string;
+  /** The tenant that sees it in its own status too. */
+  readonly tenant?: string;
 }
 
 /** A warning as a node lists it under `concerns`. */
@@ -21,7 +23,7 @@ export interface RaisedConcern extends Concern {
 }
 
 /** A single point of failure: something that one failure can lose, because of how it is set up. Unlike a warning, it needs no fault to appear. */
-export type WeakPoint = Omit<Concern, 'kind'>;
+export type WeakPoint = Omit<Concern, 'kind' | 'tenant'>;
 
 const concernsMax = 200;
 const charactersMax = 500;
@@ -46,10 +48,11 @@ export class Concerns {
   }
 
   /** Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
-  raise({ kind, subject, message, remedy }: Concern): () => void {
+  raise(concern: Concern): () => void {
+    const { kind, subject } = concern;
     const open = this.#open[kind];
     const sinceMs = open.get(subject)?.sinceMs ?? this.#clock.wallMs();
-    const raised = { kind, subject, message: message.slice(0, charactersMax), remedy, sinceMs };
+    const raised = toRaised({ ...concern, message: concern.message.slice(0, charactersMax) }, sinceMs);
     open.set(subject, raised);
     return () => {
       if (open.get(subject) === raised) open.delete(subject);
@@ -73,9 +76,7 @@ export class Concerns {
     const found = [...this.#checks]
       .flatMap((find) => find())
       .slice(0, concernsMax)
-      .map(({ kind, subject, message, remedy }) => {
-        return { kind, subject, message, remedy, sinceMs: this.#foundAtMs.get(subject) ?? nowMs };
-      });
+      .map((concern) => toRaised(concern, this.#foundAtMs.get(concern.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));
     const all = [...this.list(), ...found];
     return Object.keys(this.#open).flatMap((kind) => all.filter((concern) => concern.kind === kind));
@@ -93,6 +94,10 @@ export class Concerns {
     const message = `${all.length - concernsMax} are not listed`;
     return [...all.slice(0, concernsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
   }
+}
+
+function toRaised({ kind, subject, message, remedy, tenant }: Concern, sinceMs: number): RaisedConcern {
+  return { kind, subject, message, remedy, sinceMs, ...(tenant !== undefined && { tenant }) };
 }
 
 /** Each single point of failure once, although several nodes name it. */

@@ -21,6 +21,9 @@ export const keptDeliveryWeight = 10;
 /** A node that answers nothing, or a rule that gets no steps, holds the senders back for this long. Then they get another turn. */
 const waitMsMax = 1000;
 
+/** Why the senders of a tenant wait: its rules lack `steps`, its deliveries lack `answers`, or it uses up its time `slices`. */
+export type WaitCause = 'steps' | 'answers' | 'slices';
+
 /** What a tenant has used of the present turn. */
 interface TimeSlice {
   deliveries: number;
@@ -50,6 +53,8 @@ export class TenantTurns {
   readonly #slices = new Map<string, TimeSlice>();
   /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
   readonly #waiting = new Map<string, Set<() => void>>();
+  /** Since when each of these sets has had senders. */
+  readonly #waitingSinceMs = new WeakMap<object, number>();
   /** Work that the node has accepted already. No set is empty. */
   readonly #works = new Map<string, Set<() => void>>();
   /** Works and senders are first in turns, so that neither starves the other. */
@@ -103,8 +108,18 @@ export class TenantTurns {
   /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */
   wait(tenant: string, proceed: () => void): Unlisten {
     const senders = this.#waiting.get(tenant) ?? new Set();
+    if (!this.#waiting.has(tenant)) this.#waitingSinceMs.set(senders, this.#clock.now());
     this.#waiting.set(tenant, senders.add(proceed));
     return () => void senders.delete(proceed);
+  }
+
+  /** The tenants that have had waiting senders in each turn of this time. */
+  findHeldBack(forMs: number): readonly { readonly tenant: string; readonly cause: WaitCause }[] {
+    return [...this.#waiting].flatMap(([tenant, senders]) => {
+      if (senders.size === 0 || this.#clock.now() - (this.#waitingSinceMs.get(senders) ?? Infinity) < forMs) return [];
+      const isUnanswered = this.#remote.get(tenant)?.cancelWait !== undefined;
+      return [{ tenant, cause: this.#holds.has(tenant) ? 'steps' : isUnanswered ? 'answers' : 'slices' } as const];
+    });
   }
 
   /** Runs the work of a sender now, or when it has waited. The deliveries that it makes at once count before the next sender goes on. */

@@ -102,7 +102,7 @@ export class KeptOutputs {
         const error = ClusterError.from(result.reason, 'internal');
         if (!this.#passes(target, error)) return true;
         step.isFull = error.code === 'disk-full';
-        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait();
+        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(step.isFull);
         if (cancel.cancelled) return false;
       }
     } finally {

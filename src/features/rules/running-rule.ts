@@ -22,6 +22,8 @@ import { groupOf, RuleSink } from './rule-sink.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { Backlog } from './quota/backlog.js';
 import { messageToHeapBytes } from './quota/heap-bytes.js';
+import { OpenEvents } from './quota/open-events.js';
+import { stuckAfterMs } from './quota/stuck-work.js';
 import { TenantQuota } from './quota/tenant-quota.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
 import { stateKeyOf } from './state/alarm-topic.js';
@@ -44,11 +46,6 @@ import { LiveTotal } from './totals/live-total.js';
 type TakenEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
 
 type Take = EventGateDeps['take'];
-
-/** A step that has waited this long does not wait for a failover. */
-const stepStuckMs = 10_000;
-/** A rule that has stored no output for this long is one of those for which many outputs of its tenant wait. */
-const outputsStuckMs = 1000;
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -78,8 +75,8 @@ export class RunningRule {
   #unlisted: Promise<unknown> | undefined;
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
   #keepingCount = 0;
-  /** When one of them has ended, or the first has begun. */
-  #keptAtMs = 0;
+  /** The same events, only for the rule of a tenant. */
+  readonly #openEvents: OpenEvents | undefined;
   #run: RunActions = () => undefined;
   /** Once it is made it stays through all versions, because it may hold events. These run the last version without state. */
   #waiting: WaitingEvents | undefined;
@@ -111,6 +108,7 @@ export class RunningRule {
     this.messages = new RuleMessages(rule.name, deps, this.monitor);
     this.#alarmEnds = new AlarmEnds(deps, this.monitor, (alarms) => void this.messages.announce(alarms));
     this.#backlog = this.#quota && this.#createBacklog(this.#quota);
+    this.#openEvents = this.#quota && new OpenEvents(clock, this.#quota);
     const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull: this.#isFull, take: this.#complete };
     this.#gate = rule.meter && new EventGate(gate, rule.meter);
     if (sinks === undefined) return;
@@ -472,39 +470,30 @@ export class RunningRule {
   #checkCapacity({ headers }: RuleEvent): void {
     const { concurrencyMax, queueMax } = this.#options;
     const oldest = this.#openSteps.size === 0 ? undefined : this.#openSteps.values().next().value;
-    if (oldest?.isFull === false && this.#deps.clock.now() - oldest.sinceMs >= stepStuckMs) {
+    if (oldest?.isFull === false && this.#deps.clock.now() - oldest.sinceMs >= stuckAfterMs) {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
     const isBusy = this.#running.size >= concurrencyMax;
-    if (!isBusy && this.#keepingCount < queueMax * findFillMax(headers) && !this.#addsToStuckOutputs(headers)) return;
+    const fillMax = findFillMax(headers);
+    if (!isBusy && this.#keepingCount < queueMax * fillMax && this.#openEvents?.isFull(fillMax) !== true) return;
     // A queue that refuses must hold the devices back, and no backlog may hide that.
     const details = { isBackpressure: !isBusy || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
-  }
-
-  /** The outputs of other rules pass, or rules that feed each other could wait for ever. */
-  #addsToStuckOutputs(headers: RuleEvent['headers']): boolean {
-    if (this.#quota?.hasManyOutputs !== true || this.#keepingCount === 0 || findFillMax(headers) > 1) return false;
-    return this.#deps.clock.now() - this.#keptAtMs >= outputsStuckMs;
   }
 
   /** For a rule whose actions send all at once. The acknowledgement waits until that is kept. */
   async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
-    this.#countKeeping(1);
+    this.#keepingCount += 1;
+    const close = this.#openEvents?.add(findFillMax(event.headers));
     // Steps that pause have not sent all yet.
     const hasPaused = this.#gate?.scheduler.isPausing === true;
     if (hasPaused) await wait;
     const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
-    this.#countKeeping(-1);
+    this.#keepingCount -= 1;
+    close?.();
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
-  }
-
-  #countKeeping(change: number): void {
-    if (change < 0 || this.#keepingCount === 0) this.#keptAtMs = this.#deps.clock.now();
-    this.#keepingCount += change;
-    if (this.#quota !== undefined) this.#quota.keepingCount += change;
   }
 
   #createBacklog(quota: TenantQuota): Backlog<BusEvent> {

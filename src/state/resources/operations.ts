@@ -338,8 +338,8 @@ function showResources(
 /** Weak points do not count: they follow from the setup, and no fault has happened. */
 function checkHealth(reports: readonly NodeReport[]): void {
   const subjects = reports.flatMap(({ concerns = [], resources }) => [
-    ...concerns.map(({ subject }) => subject),
-    // The mistakes in a running rule of a tenant are its own.
+    // The load of a tenant and the mistakes in its running rules are its own.
+    ...concerns.flatMap(({ kind, subject, tenant }) => (kind === 'at-risk' && tenant !== undefined ? [] : [subject])),
     ...resources.flatMap(({ id, state, running }) =>
       state === 'failed' && !(running === true && kindOf(id) === 'rule' && tenantOf(id) !== undefined) ? [id] : [],
     ),

@@ -35,20 +35,30 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
   isLocal: true,
 };
 
-/** `status` for a tenant: how its own resources are on each node, and nothing about the nodes. It gets no revisions, so it cannot wait for one. */
+/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. It gets no revisions, so it cannot wait for one. */
 export const statusOfTenant: TenantCall<{ readonly revision?: number }, readonly NodeReport[]> = {
   input: ({ revision }) => (revision === undefined ? {} : { revision: 0 }),
   output: (reports, tenant) => reports.flatMap((report) => findOwnReport(report, tenant) ?? []),
   isLocal: true,
 };
 
-function findOwnReport({ node, resources: all }: NodeReport, tenant: string): NodeReport | undefined {
+function findOwnReport(
+  { node, resources: all, concerns: ofAll = [] }: NodeReport,
+  tenant: string,
+): NodeReport | undefined {
   const resources = toOwnRows(all, tenant).map((one) =>
     one.reason === undefined ? one : Object.assign(one, { reason: toOwnText(tenant, one.reason) }),
   );
   const has = (state: string): boolean => resources.some((one) => one.state === state && one.running !== true);
   const state = (['starting', 'failed'] as const).find(has) ?? 'ready';
-  return resources.length === 0 ? undefined : { node, state, revision: 0, parts: [], resources };
+  const concerns = ofAll
+    .filter((concern) => concern.tenant === tenant)
+    .map(({ kind, subject, message, remedy, sinceMs }) => {
+      return { kind, subject: toOwnText(tenant, subject), message: toOwnText(tenant, message), remedy, sinceMs };
+    });
+  const report = { node, state, revision: 0, parts: [], resources } as const;
+  if (concerns.length > 0) return { ...report, concerns };
+  return resources.length === 0 ? undefined : report;
 }
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {

@@ -259,8 +259,11 @@ export class SinkQueue {
   #raise(silence: Silence): void {
     const { id, concerns } = this.#deps;
     const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
-    const remedy = (silence.isAway ? undefined : findLimitRemedy(id, this.#lastError)) ?? silence.remedy;
-    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
+    const limitRemedy = silence.isAway ? undefined : findLimitRemedy(id, this.#lastError);
+    // A limit is the matter of the tenant. Other causes name the nodes and disks of the operator.
+    const tenant = limitRemedy === undefined ? undefined : findTenant(id.slice(id.indexOf(' ') + 1));
+    const concern = { kind: 'stopped', subject: id, message, remedy: limitRemedy ?? silence.remedy } as const;
+    this.#clearConcern = concerns.raise(tenant === undefined ? concern : { ...concern, tenant });
   }
 
   /** An open warning follows the nodes of the sink also while no event waits. */

@@ -6,7 +6,6 @@ import { keptDeliveryWeight, remoteDeliveriesMax, tenantTurnsOf } from '../../..
 import { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { Budget } from '../../../src/expression/budget.js';
-import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { sinksContract } from '../../../src/state/sinks/sinks-contract.js';
 import { message } from '../../features/broker/broker-fixture.js';
@@ -123,29 +122,6 @@ describe('the work that a client of a tenant causes for the rules of another nod
       assert.ok(warnings.includes('an MQTT client is read more slowly'));
     });
   }
-
-  it('grows no further for a full stream when many outputs of the tenant wait, and a healthy rule goes on', async () => {
-    site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
-    await site.plant.apply(
-      '{ kind: stream, name: full, tenant: acme, retention: { events: 1 }, whenFull: refuse }',
-      '{ kind: rule, name: stuck, tenant: acme, from: /mqtt/in, stream: full }',
-      '{ kind: rule, name: healthy, tenant: acme, from: /mqtt/other, to: /out }',
-    );
-    await site.plant.pass(5000);
-    const [client, other, out] = [await connect(user, 'one'), await connect(user, 'two'), watch('a', '/out')];
-    const quota = TenantQuota.of(Budget.of(site.node.parts.clock, 'acme'));
-    flood(client, 1, 10);
-    await site.plant.pass(2000);
-    const waitingCount = quota.keepingCount;
-    mock.getter(TenantQuota.prototype, 'hasManyOutputs', () => true);
-    flood(client, 1, 10);
-    const packets = numbers(40).map((n) => ({ ...message('other', String(n), 1), messageId: n + 1 }));
-    for (const packet of packets) other.send(packet);
-    await site.plant.pass(1000);
-    mock.restoreAll();
-    assert.ok(waitingCount > 0);
-    assert.deepEqual([quota.keepingCount, out], [waitingCount, numbers(40).map(String)]);
-  });
 
   it('is limited in the turn in which a beat hands over the messages that it has collected @slow', async () => {
     await start({ copies: 3 });

@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
 import { CancelSource } from '../../../src/core/cancel.js';
 import { Pending } from '../../../src/core/pending.js';
 import { ClusterError } from '../../../src/core/errors.js';
+import { sleep } from '../../../src/core/time/waiting.js';
+import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
+import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
 import { KeptOutputs } from '../../../src/features/rules/kept-outputs.js';
 import { serverRequestsMax, TenantRequests } from '../../../src/features/rules/quota/tenant-requests.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -67,6 +71,39 @@ describe('thousands of steps that wait for a full stream', () => {
     await clock.runAsync(1000);
     assert.equal(await stuck.kept, false);
   });
+
+  it('do not starve behind older ones that fail for a reason of their own', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let [isFull, storedCount] = [true, 0];
+    send(clock, 'acme', 100, () => Promise.reject(full));
+    send(clock, 'acme', 1000, async () => (isFull ? Promise.reject(full) : (storedCount += 1)));
+    await clock.runAsync(100);
+    isFull = false;
+    await clock.runAsync(10_000);
+    assert.equal(storedCount, 1000);
+  });
+
+  it('end at once with their rule, over many turns, and take no time slice of their tenant', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => true };
+    const deps = { sinks, clock, cancel: new CancelSource(), tenant: 'acme', refused: assert.ifError };
+    let [endedCount, inTurn, turnMax] = [0, 0, 0];
+    const run = async (): Promise<void> => {
+      const outputs = new KeptOutputs(deps);
+      await assert.rejects(outputs.send({ kind: 'stream', name: 'full' }, () => Promise.reject(full)));
+      assert.equal(await outputs.kept(), false);
+      if (inTurn === 0) clock.afterTurn(() => (inTurn = 0));
+      turnMax = Math.max(turnMax, (inTurn += 1));
+      endedCount += 1;
+    };
+    for (let left = 3000; left > 0; left -= 1) void run();
+    await clock.runAsync(100);
+    const count = mock.method(tenantTurnsOf(clock), 'count');
+    deps.cancel.cancel();
+    await clock.runAsync(100);
+    assert.deepEqual([endedCount, count.mock.callCount()], [3000, 0]);
+    assert.ok(turnMax <= 300, `${turnMax} steps in one turn`);
+  });
 });
 
 describe('the requests of the rules of a tenant to a server that hangs', () => {
@@ -81,7 +118,7 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     const sent: unknown[] = [];
     let [endedCount, inTurn, turnMax] = [0, 0, 0];
     const run = async (origin: string, id: unknown, token = cancel): Promise<void> => {
-      await requests.run('acme', origin, token, () => (sent.push(id), answer.promise));
+      await requests.run('acme', { origin, timeoutMs: 10_000, cancel: token }, () => (sent.push(id), answer.promise));
       if (inTurn === 0) clock.afterTurn(() => (inTurn = 0));
       turnMax = Math.max(turnMax, (inTurn += 1));
       endedCount += 1;
@@ -97,5 +134,35 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     await clock.runAsync(1000);
     assert.deepEqual([endedCount, sent.filter((id) => id !== 'other')], [1001, numbers(1000)]);
     assert.ok(turnMax <= 50, `${turnMax} answers in one turn`);
+  });
+
+  it('wait only while the server answers within their timeout', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const [requests, cancel] = [new TenantRequests(clock), new CancelSource()];
+    const ends = new Map<string, number>();
+    const run = async (origin: string, answerMs: number): Promise<void> => {
+      const end = await requests
+        .run('acme', { origin, timeoutMs: 1000, cancel }, () => sleep(clock, answerMs))
+        .then(
+          () => 'answered',
+          (error: unknown) => ClusterError.from(error, 'internal').code,
+        );
+      ends.set(`${origin} ${end}`, (ends.get(`${origin} ${end}`) ?? 0) + 1);
+    };
+    for (let left = 4 * serverRequestsMax; left > 0; left -= 1)
+      void Promise.all([run('slow', 800), run('hung', 60_000)]);
+    await clock.runAsync(5000);
+    assert.deepEqual(Object.fromEntries(ends), {
+      'slow answered': 4 * serverRequestsMax,
+      'hung deadline-exceeded': 3 * serverRequestsMax,
+    });
+  });
+
+  it('are refused before their wait if the origin is forbidden', async () => {
+    const limit = mock.fn(() => Promise.reject(new Error('it has waited')));
+    const services = toTenantServices({} as RuleServices, 'acme', { findTenant: () => undefined }, limit);
+    const request = { method: 'GET', url: 'http://one.test/', headers: {}, body: undefined, timeoutMs: 1000 };
+    await assert.rejects(services.fetch(request, new CancelSource()), { code: 'unauthorized' });
+    assert.equal(limit.mock.callCount(), 0);
   });
 });

@@ -2,10 +2,13 @@ import { usualRuleBytes } from '../../../cluster/access/tenant.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import { onGrid } from '../../../core/time/grid.js';
 import { Budget } from '../../../expression/budget.js';
+import { concernsOf } from '../../../host/concerns.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { TenantQuota } from '../quota/tenant-quota.js';
+import { tenantRequestsOf } from '../quota/tenant-requests.js';
+import { findStuckTargets } from '../step-retries.js';
 import { ruleMetrics } from './rule-metrics.js';
 
 interface Watch {
@@ -20,7 +23,7 @@ const idsText =
 
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
 
-/** Gives the rules of a tenant their limit, and reports their memory until each caller has called the result. */
+/** Gives the rules of a tenant their limit, and reports their memory and what they wait for, until each caller has called the result. */
 export function limitTenantMemory(node: HostNode, tenant: string): () => void {
   const watches = watchesOf(node);
   const watch = watches.get(tenant) ?? { stop: startWatch(node, tenant), ruleCount: 0 };
@@ -53,7 +56,12 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   };
   const cancelLook = onGrid(parts.clock, lookMs, warn);
   const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
+  const removeCheck = concernsOf({ parts }).addCheck(() => [
+    ...findStuckTargets(parts.clock, tenant),
+    ...tenantRequestsOf(parts.clock).findConcerns(tenant),
+  ]);
   return () => {
+    removeCheck();
     unlisten();
     cancelLook();
     warn();

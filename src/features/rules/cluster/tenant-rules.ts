@@ -6,13 +6,12 @@ import {
   toPublishedTopic,
   toTenantBus,
 } from '../../../cluster/access/tenant-bus.js';
-import type { CancelToken } from '../../../core/cancel.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
 import { meterDeliveries } from '../quota/metered-deliveries.js';
-import { tenantRequestsOf } from '../quota/tenant-requests.js';
+import { type LimitedRequest, tenantRequestsOf } from '../quota/tenant-requests.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 
@@ -26,8 +25,8 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
     bus: meterDeliveries(toTenantBus(bus, tenant), clock, tenant),
     clock,
     logger,
-    services: toTenantServices(services, tenant, access, (url, cancel, send) =>
-      tenantRequestsOf(clock).run(tenant, toOrigin(url) ?? '', cancel, send),
+    services: toTenantServices(services, tenant, access, (request, send) =>
+      tenantRequestsOf(clock).run(tenant, request, send),
     ),
     sinks: sinks && toTenantSinks(sinks, tenant),
     isPlain,
@@ -57,25 +56,31 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   };
 }
 
-type LimitRequest = <Answer>(url: string, cancel: CancelToken, send: () => Promise<Answer>) => Promise<Answer>;
+type LimitRequest = <Answer>(request: LimitedRequest, send: () => Promise<Answer>) => Promise<Answer>;
 
 /** The services with the guards of a tenant. Receivers give no `limit`, so that no alarm waits behind the requests of rules. */
 export function toTenantServices(
   services: RuleServices,
   tenant: string,
   access: Pick<Access, 'findTenant'>,
-  limit: LimitRequest = (_url, _cancel, send) => send(),
+  limit: LimitRequest = (_request, send) => send(),
 ): RuleServices {
   const checkOrigin = (url: string): void => {
     if (isAllowedOrigin(access.findTenant(tenant)?.allowedOrigins ?? [], url)) return;
     refuse(`reach ${toOrigin(url) ?? 'this address'}, unless the operator adds it to allowedOrigins`);
   };
-  // The operator may withdraw an origin while a request waits.
-  const sendIfAllowed: LimitRequest = (url, cancel, send) =>
-    limit(url, cancel, async () => {
+  const sendIfAllowed = async <Answer>(
+    url: string,
+    wait: Omit<LimitedRequest, 'origin'>,
+    send: () => Promise<Answer>,
+  ): Promise<Answer> => {
+    checkOrigin(url);
+    return limit({ ...wait, origin: toOrigin(url) ?? '' }, async () => {
+      // The operator may withdraw an origin while a request waits.
       checkOrigin(url);
       return send();
     });
+  };
   return {
     invoke: async () => refuse('call a service'),
     forward: async () => refuse('use a bridge'),
@@ -88,9 +93,12 @@ export function toTenantServices(
     fetch: async (request, cancel) => {
       // The header would choose another site of an allowed server.
       if ('host' in request.headers) refuse('set the header host');
-      return sendIfAllowed(request.url, cancel, () => services.fetch(request, cancel));
+      return sendIfAllowed(request.url, { timeoutMs: request.timeoutMs, cancel }, () =>
+        services.fetch(request, cancel),
+      );
     },
-    sendMail: (mail, cancel) => sendIfAllowed(mail.server, cancel, () => services.sendMail(mail, cancel)),
+    sendMail: (mail, cancel) =>
+      sendIfAllowed(mail.server, { timeoutMs: mail.timeoutMs, cancel }, () => services.sendMail(mail, cancel)),
     createId: () => services.createId(),
     get onStep() {
       return services.onStep;

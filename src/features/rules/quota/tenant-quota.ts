@@ -13,9 +13,6 @@ const parts = {
   repeats: [1 / 16, 'keys of every'],
 } as const;
 
-/** More than a healthy load has open at once. */
-const keepingMax = 8192;
-
 /** What the rules of a tenant use memory for. */
 export type MemoryPart = keyof typeof parts;
 
@@ -87,11 +84,6 @@ export class TenantQuota {
 
   get accounts(): readonly MemoryAccount[] {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
-  }
-
-  /** True if a rule whose outputs wait already should make no further ones. */
-  get hasManyOutputs(): boolean {
-    return this.keepingCount >= keepingMax;
   }
 
   /** True if a rule whose steps wait already should begin no further ones. */

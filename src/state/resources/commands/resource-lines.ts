@@ -9,8 +9,11 @@ import type {
   ResourceInfo,
   ResourceRevision,
 } from '../api.js';
-import { type Concern, mergeWeakPoints } from '../../../host/concerns.js';
+import { type Concern, listNames, mergeWeakPoints } from '../../../host/concerns.js';
 import { mergeLags } from '../../../host/lag.js';
+
+/** More resources or warnings with the same text share one line. */
+const repeatsMax = 3;
 
 /** What a command has changed. */
 export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
@@ -59,17 +62,33 @@ export function reportToLines(report: NodeReport): readonly string[] {
     .map((one) => {
       const word = 'running' in one ? pc.red('not ready') : one.state;
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
-      return `  ${'id' in one ? one.id : one.name} ${word}${reason === undefined ? '' : `: ${reason}`}`;
+      return { name: 'id' in one ? one.id : one.name, lines: [`${word}${reason === undefined ? '' : `: ${reason}`}`] };
     });
-  return [`${node}: ${head}`, ...details, ...concernsToLines(concerns)];
+  return [`${node}: ${head}`, ...findingsToLines(details), ...concernsToLines(concerns)];
 }
 
 /** Each warning with its remedy, indented. */
 export function concernsToLines(concerns: readonly Concern[]): readonly string[] {
-  return concerns.flatMap(({ kind, subject, message, remedy }) => [
-    `  ${subject} ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`,
-    `    ${remedy}`,
-  ]);
+  return findingsToLines(
+    concerns.map(({ kind, subject, message, remedy }) => ({
+      name: subject,
+      lines: [`${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`, `    ${remedy}`],
+    })),
+  );
+}
+
+/** Puts each name before the first of its lines. Many rules that share one cause must not hide the other findings. */
+function findingsToLines(findings: readonly { name: string; lines: readonly string[] }[]): readonly string[] {
+  const namesByText = new Map<string, string[]>();
+  const grouped = findings.map(({ name, lines }) => {
+    const names = namesByText.get(lines.join('\n')) ?? [];
+    namesByText.set(lines.join('\n'), names);
+    return { name, lines, names, isFirst: names.push(name) === 1 };
+  });
+  return grouped.flatMap(({ name, lines: [first, ...rest], names, isFirst }) => {
+    if (names.length <= repeatsMax) return [`  ${name} ${first}`, ...rest];
+    return isFirst ? [`  ${listNames(names)} ${first}`, ...rest] : [];
+  });
 }
 
 /** What one failure can lose, each thing once. */

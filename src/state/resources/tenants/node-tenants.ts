@@ -1,3 +1,4 @@
+import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { type Concern, concernsOf, listNames } from '../../../host/concerns.js';
@@ -14,6 +15,13 @@ import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wire
 
 /** A person waits for these searches. */
 const searchMs = 5000;
+/** A shorter wait of the senders is part of a burst. */
+const heldBackMs = 2000;
+const waitCauses: Readonly<Record<WaitCause, string>> = {
+  steps: 'its rules lack steps',
+  answers: 'many of its messages wait for its rules and streams',
+  slices: 'its messages need more than its time slices',
+};
 
 /** Shows, suspends, resumes, restores and removes tenants. See docs/decisions/0111-the-end-of-a-tenant.md. */
 export class NodeTenants {
@@ -25,7 +33,7 @@ export class NodeTenants {
     this.#deps = deps;
     this.#digest = digest;
     this.remover = new TenantRemover(deps);
-    concernsOf(deps.host).addCheck(() => this.#findOpenDoors());
+    concernsOf(deps.host).addCheck(() => [...this.#findOpenDoors(), ...this.#findHeldBack()]);
   }
 
   async list(): Promise<readonly TenantRow[]> {
@@ -105,6 +113,17 @@ export class NodeTenants {
     if (older.length === 0) return;
     const text = `upgrade these nodes first, because they cannot suspend or remove a tenant: ${listNames(older)}`;
     throw new ClusterError('incompatible', text, { ran: false });
+  }
+
+  #findHeldBack(): readonly Concern[] {
+    const heldBack = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(heldBackMs);
+    return heldBack.map(({ tenant, cause }) => ({
+      kind: 'at-risk',
+      tenant,
+      subject: `clients of tenant ${tenant}`,
+      message: `They are read more slowly, because ${waitCauses[cause]}.`,
+      remedy: 'Send fewer messages, or let each one meet fewer or simpler rules.',
+    }));
   }
 
   /** No tenant is suspended beside an older node, but one can join later. */

@@ -1,0 +1,47 @@
+import type { Clock } from '../../../core/clock.js';
+import type { TenantQuota } from './tenant-quota.js';
+
+/** The open events of all rules of a tenant. More than a healthy load has. */
+const keepingMax = 8192;
+/** A rule with an event of this age is one of the causes. */
+const oldMs = 1000;
+/** A rule can always have so many for each number of hops. Otherwise rules that feed each other could wait for ever, once the tenant is above every limit. */
+const fewEvents = 4;
+
+/** The acknowledged events of one rule of a tenant whose outputs are not stored yet. `fillMax` is the result of `findFillMax` for an event. */
+export class OpenEvents {
+  readonly #clock: Clock;
+  readonly #quota: TenantQuota;
+  /** The oldest first. */
+  readonly #events = new Set<{ readonly sinceMs: number }>();
+  readonly #countByFill = new Map<number, number>();
+
+  constructor(clock: Clock, quota: TenantQuota) {
+    this.#clock = clock;
+    this.#quota = quota;
+  }
+
+  /** True if the rule must refuse a further event. A rule whose outputs flow is not held back for the others. */
+  isFull(fillMax: number): boolean {
+    if (this.#quota.keepingCount < keepingMax * fillMax) return false;
+    if ((this.#countByFill.get(fillMax) ?? 0) < fewEvents) return false;
+    const [oldest] = this.#events;
+    return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= oldMs;
+  }
+
+  /** Returns what MUST be called once, at the end of the event. */
+  add(fillMax: number): () => void {
+    const event = { sinceMs: this.#clock.now() };
+    this.#events.add(event);
+    this.#count(fillMax, 1);
+    return () => {
+      this.#events.delete(event);
+      this.#count(fillMax, -1);
+    };
+  }
+
+  #count(fillMax: number, change: number): void {
+    this.#countByFill.set(fillMax, (this.#countByFill.get(fillMax) ?? 0) + change);
+    this.#quota.keepingCount += change;
+  }
+}

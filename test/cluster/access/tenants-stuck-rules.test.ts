@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { stripVTControlCharacters } from 'node:util';
+import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import { Pending } from '../../../src/core/pending.js';
+import { Budget } from '../../../src/expression/budget.js';
+import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
+import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
+import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
+import type { NodeReport } from '../../../src/state/resources/api.js';
+import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
+import { message } from '../../features/broker/broker-fixture.js';
+import { TenantSite } from './tenant-site.js';
+
+const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const toStream = (events: number, more = ''): string =>
+  `{ kind: stream, name: full, tenant: acme, retention: { events: ${events} }, whenFull: refuse${more} }`;
+const toRule = (name: string, fields: string): string => `{ kind: rule, name: ${name}, tenant: acme, ${fields} }`;
+
+describe('a tenant whose rules have stuck outputs', () => {
+  let site: TenantSite;
+  let quota: TenantQuota;
+  let sentCount = 0;
+
+  afterEach(() => mock.restoreAll());
+
+  async function start(...documents: readonly string[]): Promise<void> {
+    site = await TenantSite.start({ copies: 1 });
+    await site.plant.apply(...documents);
+    await site.plant.pass(3000);
+    quota = TenantQuota.of(Budget.of(site.node.parts.clock, 'acme'));
+  }
+
+  /** Publishes at QoS 1 from a new client. The result counts the acknowledgements since its last call. */
+  async function send(topic: string, count: number): Promise<() => number> {
+    const client = await site.connect('admin@acme', `c${(sentCount += 1)}`);
+    for (const n of numbers(count)) client.send({ ...message(topic, String(n), 1), messageId: n + 1 });
+    return () => client.take().filter((text) => text.startsWith('puback')).length;
+  }
+
+  describe('and many of them', () => {
+    /** Stands for the outputs of many other rules. */
+    const others = 20_000;
+
+    it('gets no further ones, and its healthy rule goes on', async () => {
+      await start(
+        toStream(1),
+        toRule('stuck', 'from: /mqtt/in, stream: full'),
+        toRule('well', 'from: /mqtt/b, to: /out'),
+      );
+      await send('in', 10);
+      await site.plant.pass(2000);
+      const waitingCount = (quota.keepingCount += others);
+      await send('in', 10);
+      const countAcks = await send('b', 40);
+      await site.plant.pass(1000);
+      assert.deepEqual([waitingCount > others, quota.keepingCount, countAcks()], [true, waitingCount, 40]);
+    });
+
+    it('gets no further ones from a rule that sends only some events to the full stream', async () => {
+      const steps = `steps: [{ if: 'topic == "/mqtt/in/hot"', stream: full }]`;
+      await start(toStream(1), toRule('some', `from: /mqtt/in/*, ${steps}`));
+      await send('in/hot', 10);
+      for (let left = 4; left > 0; left -= 1) {
+        await site.plant.pass(500);
+        await send('in/cold', 1);
+      }
+      await site.plant.pass(200);
+      const waitingCount = (quota.keepingCount += others);
+      await send('in/hot', 10);
+      await site.plant.pass(300);
+      assert.deepEqual([waitingCount > others, quota.keepingCount], [true, waitingCount]);
+    });
+
+    it('gets no further ones through another rule', async () => {
+      await start(
+        toStream(1),
+        toRule('on', 'from: /mqtt/in/*, to: /next'),
+        toRule('stuck', 'from: /next, stream: full'),
+      );
+      await send('in/a', 10);
+      await site.plant.pass(2000);
+      await site.plant.apply(toRule('second', 'from: /mqtt/b, to: /next'));
+      await site.plant.pass(1000);
+      const waitingCount = (quota.keepingCount += others);
+      await send('b', 10);
+      await site.plant.pass(500);
+      // The new rule takes its events, because none of them has waited yet.
+      assert.equal(quota.keepingCount, waitingCount + 10);
+    });
+
+    it('does not wait for ever for rules that feed each other', async () => {
+      const steps = `steps: [{ if: 'topic == "/mqtt/in"', to: /next, else: [{ to: /out }] }]`;
+      await start(toRule('ring', `from: [/mqtt/in, /back], ${steps}`), toRule('back', 'from: /next, to: /back'));
+      // The outputs are refused at first, so the events of the client become old.
+      const isFull = mock.method(OpenEvents.prototype, 'isFull', (fillMax: number) => fillMax > 1);
+      const countAcks = await send('in', 20);
+      await site.plant.pass(1500);
+      assert.equal(quota.keepingCount, 20);
+      quota.keepingCount += others;
+      isFull.mock.restore();
+      await site.plant.pass(8000);
+      assert.equal(countAcks(), 20);
+    });
+  });
+
+  describe('finds the cause in its status', () => {
+    async function readStatus(user: string): Promise<string> {
+      const reports = JSON.parse(await site.read(user, 'resources/status')) as NodeReport[];
+      return stripVTControlCharacters(reports.flatMap(reportToLines).join('\n'));
+    }
+
+    /** The operator sees it too, another tenant does not, and it ends with its cause. */
+    async function expectCause(cause: RegExp, repair: () => unknown): Promise<void> {
+      await site.plant.pass(12_000);
+      const [own, all] = [await readStatus('admin@acme'), await readStatus('root')];
+      assert.match(own, cause);
+      assert.match(all.replaceAll('tenant--acme.', ''), cause);
+      assert.ok(!own.includes('tenant--') && own.split('\n').length <= 8, own);
+      assert.equal(await readStatus('admin@zeta'), 'a: ready at revision 0');
+      await repair();
+      await site.plant.pass(5000);
+      assert.doesNotMatch(await readStatus('admin@acme'), cause);
+    }
+
+    it('if a stream of its steps is full, in a few lines for many rules', async () => {
+      await start(toStream(1), ...numbers(20).map((n) => toRule(`r${n}`, 'from: /mqtt/in, stream: full')));
+      await send('in', 10);
+      await expectCause(/steps for stream full at-risk: .* is full/, () => site.plant.apply(toStream(1000)));
+    });
+
+    it('if the stream of its topics is full', async () => {
+      await start(toStream(1, ', topics: [/mqtt/in]'));
+      await send('in', 10);
+      await expectCause(/stream full stopped: .* has reached its limit/, () =>
+        site.plant.apply(toStream(1000, ', topics: [/mqtt/in]')),
+      );
+    });
+
+    it('if a server hangs', async () => {
+      await start(
+        "{ kind: tenant, name: acme, allowedOrigins: ['http://hook.test'] }",
+        toRule('r', "from: /mqtt/in, http: { url: 'http://hook.test/secret', timeout: 60s }"),
+      );
+      const answer = new Pending();
+      mock.method(actionServicesOf(site.node), 'fetch', () => answer.promise.then(() => ({ status: 200, body: '' })));
+      await send('in', 10);
+      await expectCause(/http:\/\/hook\.test at-risk: The server has answered none/, () => answer.resolve());
+    });
+
+    it('if its clients are held back', async () => {
+      await start(toStream(1));
+      const release = tenantTurnsOf(site.node.parts.clock).holdSenders('acme');
+      await site.plant.pass(100);
+      await send('in', 60);
+      await expectCause(/clients of tenant acme at-risk: They are read more slowly.* lack steps/, release);
+    });
+  });
+});
