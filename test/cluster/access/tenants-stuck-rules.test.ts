@@ -149,7 +149,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     });
 
     it('if its clients are held back', async () => {
-      await start(toStream(1));
+      await start(...numbers(30).map((n) => toRule(`r${n}`, 'from: /mqtt/in, to: /out')));
       const release = tenantTurnsOf(site.node.parts.clock).holdSenders('acme');
       await site.plant.pass(100);
       await send('in', 60);

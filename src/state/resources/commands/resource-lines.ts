@@ -12,7 +12,7 @@ import type {
 import { type Concern, listNames, mergeWeakPoints } from '../../../host/concerns.js';
 import { mergeLags } from '../../../host/lag.js';
 
-/** More resources or warnings with the same text share one line. */
+/** More resources, warnings or lags with the same text share one line. */
 const repeatsMax = 3;
 
 /** What a command has changed. */
@@ -62,7 +62,7 @@ export function reportToLines(report: NodeReport): readonly string[] {
     .map((one) => {
       const word = 'running' in one ? pc.red('not ready') : one.state;
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
-      return { name: 'id' in one ? one.id : one.name, lines: [`${word}${reason === undefined ? '' : `: ${reason}`}`] };
+      return { name: 'id' in one ? one.id : one.name, lines: [` ${word}${reason === undefined ? '' : `: ${reason}`}`] };
     });
   return [`${node}: ${head}`, ...findingsToLines(details), ...concernsToLines(concerns)];
 }
@@ -72,7 +72,7 @@ export function concernsToLines(concerns: readonly Concern[]): readonly string[]
   return findingsToLines(
     concerns.map(({ kind, subject, message, remedy }) => ({
       name: subject,
-      lines: [`${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`, `    ${remedy}`],
+      lines: [` ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`, `    ${remedy}`],
     })),
   );
 }
@@ -86,8 +86,8 @@ function findingsToLines(findings: readonly { name: string; lines: readonly stri
     return { name, lines, names, isFirst: names.push(name) === 1 };
   });
   return grouped.flatMap(({ name, lines: [first, ...rest], names, isFirst }) => {
-    if (names.length <= repeatsMax) return [`  ${name} ${first}`, ...rest];
-    return isFirst ? [`  ${listNames(names)} ${first}`, ...rest] : [];
+    if (names.length <= repeatsMax) return [`  ${name}${first}`, ...rest];
+    return isFirst ? [`  ${listNames(names)}${first}`, ...rest] : [];
   });
 }
 
@@ -102,12 +102,13 @@ export function weakPointsToLines(reports: readonly NodeReport[]): readonly stri
 
 /** What has waited for a second or more, over all nodes. */
 export function lagsToLines(reports: readonly NodeReport[]): readonly string[] {
-  const lines = mergeLags(reports.flatMap(({ lags = [] }) => lags))
-    .filter(({ oldestMs }) => oldestMs >= 1000)
-    .map(
-      ({ kind, name, waiting, oldestMs }) =>
-        `  ${kind} ${name}: ${waiting} waiting, oldest ${Math.round(oldestMs / 1000)} s`,
-    );
+  const lags = mergeLags(reports.flatMap((report) => report.lags ?? [])).filter(({ oldestMs }) => oldestMs >= 1000);
+  const lines = findingsToLines(
+    lags.map(({ kind, name, waiting, oldestMs }) => ({
+      name: `${kind} ${name}`,
+      lines: [`: ${waiting} waiting, oldest ${Math.round(oldestMs / 1000)} s`],
+    })),
+  );
   return lines.length === 0 ? [] : [pc.yellow('What is behind:'), ...lines];
 }
 
