@@ -1,11 +1,11 @@
-import { keptDeliveryWeight } from '../../cluster/bus/tenant-turns.js';
+import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../core/cancel.js';
 import { after, type Clock, setSharedTimer } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { toClusterName } from '../../core/tenant-names.js';
 import { perClock } from '../../core/time/per-clock.js';
 import type { Concern } from '../../host/concerns.js';
-import { awaitStepTurn, awaitTurnToGiveUp, stuckAfterMs } from './quota/stuck-work.js';
+import { awaitTurnToGiveUp, stuckAfterMs } from './quota/stuck-work.js';
 
 /** The stream or bridge of a step. */
 export interface StepTarget {
@@ -149,7 +149,7 @@ class RetryQueue {
     step.proceed = undefined;
     step.cursor = cursor;
     if (this.tenant === undefined) proceed();
-    else void awaitStepTurn(this.#clock, this.tenant, keptDeliveryWeight).then(proceed);
+    else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, keptDeliveryWeight).then(proceed);
     return true;
   }
 }

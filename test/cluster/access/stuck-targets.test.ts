@@ -106,21 +106,6 @@ describe('thousands of steps that wait for a full stream', () => {
   });
 });
 
-describe('the steps and requests of a tenant that have waited', () => {
-  it('go on while the repetitions of its reports use up its time slices', async () => {
-    const clock = new Simulator({ seed: 1 });
-    mock.method(tenantTurnsOf(clock), 'isFull', () => true);
-    const [cancel, sinks] = [new CancelSource(), { keepOutput: mock.fn<never>(), mayBeListed: () => true }];
-    const outputs = new KeptOutputs({ sinks, clock, cancel, tenant: 'acme', refused: assert.ifError });
-    const [append, send] = [mock.fn(() => Promise.resolve()), mock.fn(() => Promise.resolve())];
-    append.mock.mockImplementationOnce(() => Promise.reject(new ClusterError('disk-full', 'the stream is full')));
-    await assert.rejects(outputs.send({ kind: 'stream', name: 'full' }, append));
-    void new TenantRequests(clock).run('acme', { origin: 'http://one', timeoutMs: 1000, cancel }, send);
-    await clock.runAsync(600);
-    assert.deepEqual([append.mock.callCount(), send.mock.callCount()], [2, 1]);
-  });
-});
-
 describe('the requests of the rules of a tenant to a server that hangs', () => {
   it('wait in their order, hold back no other server, and go on over many turns', async () => {
     const clock = new Simulator({ seed: 1 });

@@ -1,10 +1,11 @@
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { perClock } from '../../../core/time/per-clock.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
-import { awaitStepTurn, awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
+import { awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
 
 /** The open requests of a tenant's rules to one server. One rule can have as many. */
 export const serverRequestsMax = 256;
@@ -51,7 +52,7 @@ export class TenantRequests {
     if (server.openCount < serverRequestsMax) server.openCount += 1;
     else await this.#waitForPlace(server, request);
     try {
-      await awaitStepTurn(this.#clock, tenant, requestWeight);
+      await this.#awaitTurn(tenant);
       const answer = await send();
       server.silentSinceMs = this.#clock.now();
       return answer;
@@ -59,7 +60,7 @@ export class TenantRequests {
       const [next] = server.waiting;
       if (next !== undefined) next();
       else if ((server.openCount -= 1) === 0) this.#servers.delete(key);
-      await awaitStepTurn(this.#clock, tenant, requestWeight);
+      await this.#awaitTurn(tenant);
     }
   }
 
@@ -102,6 +103,10 @@ export class TenantRequests {
     await awaitTurnToGiveUp(clock);
     if (cancel.cancelled) throw new ClusterError('cancelled', 'the rule has stopped before it sent its request');
     throw new ClusterError('deadline-exceeded', `${origin} did not answer earlier requests within ${timeoutMs} ms`);
+  }
+
+  #awaitTurn(tenant: string): Promise<void> {
+    return tenantTurnsOf(this.#clock).awaitTurn(tenant, requestWeight);
   }
 }
 
