@@ -1,12 +1,13 @@
 /**
  * The delay of one tenant's MQTT messages while another tenant floods the broker, with and without a quota for its rate. Then the longest turn while
  * a tenant feeds 150 rules within its quota, from their node and from another one: at QoS 0, and as a device at QoS 1 on nodes with replication.
- * `--rules` runs only that part.
+ * At last these rules wait for a server that hangs and for a full stream, until both are repaired. `--rules` runs only the parts with rules.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,9 +27,13 @@ const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
 const [role, url = '', neighbourData] = process.argv.slice(2).filter((word) => word !== '--smoke');
+// A child must not outlive a bench that has failed.
+process.on('disconnect', () => process.exit());
 if (role === 'flood') await flood();
 else if (role === 'feed') await feed();
 else if (role === 'report') await report();
+else if (role === 'fleet') await fleet();
+else if (role === 'serve') await serve();
 else if (role === 'probe') await probe();
 else if (role === 'neighbour') await neighbour();
 else await compare();
@@ -44,6 +49,13 @@ async function compare(): Promise<void> {
     const at = await startBroker(node, qos);
     if (qos === 0 && !process.argv.includes('--rules')) parts.push(await measureFloods(node, at));
     parts.push(await measureRules(node, at, qos, join(data, 'neighbour')));
+    await node.stop();
+  }
+  for (const [index, target] of (['a hanging server', 'a full stream'] as const).entries()) {
+    const own = { data: join(data, `stuck-${index}`), copies: 1 } as const;
+    const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
+    await node.start();
+    parts.push(await measureStuck(node, await startBroker(node, 1), target));
     await node.stop();
   }
   show(
@@ -149,6 +161,85 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
   return { rows, goals };
 }
 
+/** The longest turn while the actions of the rules are stuck, and after the repair. The probe is the client of another tenant. */
+async function measureStuck(
+  node: ClusterNode,
+  at: string,
+  target: 'a hanging server' | 'a full stream',
+): Promise<Figures> {
+  const server = start('serve');
+  const origin = String((await once(server, 'message'))[0]);
+  const apply = async (events: number): Promise<void> => {
+    const action = target === 'a full stream' ? { stream: 'full' } : { http: { url: origin }, retry: { attempts: 6 } };
+    const from = '/device/boiler/*/message/property/report';
+    const quotas = { messagesPerSecondMax: 2 * quota };
+    const documents = [
+      { kind: 'stream', name: 'full', tenant: 'loud', retention: { events }, whenFull: 'refuse' },
+      ...Array.from({ length: ruleCount }, (_, index) => ({
+        kind: 'rule',
+        name: `r${index}`,
+        tenant: 'loud',
+        from,
+        ...action,
+      })),
+    ];
+    const text = [toDocuments(quotas, [origin]), ...documents.map((one) => JSON.stringify(one))].join('\n---\n');
+    await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
+  };
+  await apply(10);
+  const loud = start('fleet', at);
+  await once(loud, 'message');
+  const delays = monitorEventLoopDelay({ resolution: 1 });
+  delays.enable();
+  const rows = [];
+  for (const isRepaired of [false, true]) {
+    if (isRepaired) server.send('answer');
+    if (isRepaired && target === 'a full stream') await apply(10_000_000);
+    const quiet = start('probe', at);
+    await once(quiet, 'message');
+    const [p99Ms] = await once(quiet, 'message');
+    const name = `${ruleCount} rules ${isRepaired ? 'after' : 'with'} ${target}`;
+    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), turnMs: Number((delays.max / 1e6).toFixed(1)) });
+    delays.reset();
+  }
+  delays.disable();
+  loud.kill();
+  server.kill();
+  return {
+    rows,
+    goals: rows.map(({ name, turnMs }) => ({ name, metric: 'turnMs', value: turnMs, atMost: turnMsMax })),
+  };
+}
+
+/** Holds all requests until its first message. */
+async function serve(): Promise<void> {
+  let held: ServerResponse[] | undefined = [];
+  const server = createServer((request, response) => {
+    request.resume();
+    if (held === undefined) response.end();
+    else held.push(response);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const address = server.address();
+  assert.ok(typeof address === 'object' && address !== null);
+  process.send?.(`http://127.0.0.1:${address.port}`);
+  await once(process, 'message');
+  for (const response of held) response.end();
+  held = undefined;
+}
+
+/** Fifty devices send at half of the quota, whether or not they get an acknowledgement. */
+async function fleet(): Promise<void> {
+  const clients = await Promise.all(Array.from({ length: 50 }, (_, index) => connect('loud', `d${index}`, 1000)));
+  for (const [index, client] of clients.entries()) {
+    // The broker closes the connection of a report that it cannot store.
+    client.on('error', (error) => assert.match(error.message, /ECONNRESET|EPIPE/));
+    const send = (): void => void client.publish(`boiler/d${index}/report`, '{"temperature":20}', { qos: 1 });
+    setInterval(send, (1000 * clients.length) / quota);
+  }
+  process.send?.('sends');
+}
+
 async function askTurnMs(child: ChildProcess): Promise<number> {
   child.send('turn');
   return Number((await once(child, 'message'))[0]);
@@ -193,9 +284,9 @@ function show(rows: readonly object[], goals: readonly ProgramGoal[]): void {
   }
 }
 
-function toDocuments(quotas: object): string {
+function toDocuments(quotas: object, allowedOrigins?: readonly string[]): string {
   const account = { kind: 'account', name: 'fleet', key, publish: ['/mqtt/**'], subscribe: ['/mqtt/**'] };
-  const tenants = [{ name: 'quiet' }, { name: 'loud', quotas }];
+  const tenants = [{ name: 'quiet' }, { name: 'loud', quotas, allowedOrigins }];
   return tenants
     .flatMap((tenant) => [
       JSON.stringify({ kind: 'tenant', ...tenant }),
@@ -204,8 +295,8 @@ function toDocuments(quotas: object): string {
     .join('\n---\n');
 }
 
-function connect(tenant: string, clientId: string): Promise<MqttClient> {
-  return mqtt.connectAsync(url, { username: `fleet@${tenant}`, password: key, clientId, reconnectPeriod: 0 });
+function connect(tenant: string, clientId: string, reconnectPeriod = 0): Promise<MqttClient> {
+  return mqtt.connectAsync(url, { username: `fleet@${tenant}`, password: key, clientId, reconnectPeriod });
 }
 
 /** Four connections write as fast as the broker reads. */
