@@ -149,8 +149,9 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
         );
       ends.set(`${origin} ${end}`, (ends.get(`${origin} ${end}`) ?? 0) + 1);
     };
-    for (let left = 4 * serverRequestsMax; left > 0; left -= 1)
+    for (let left = 4 * serverRequestsMax; left > 0; left -= 1) {
       void Promise.all([run('slow', 800), run('hung', 60_000)]);
+    }
     await clock.runAsync(5000);
     assert.deepEqual(Object.fromEntries(ends), {
       'slow answered': 4 * serverRequestsMax,

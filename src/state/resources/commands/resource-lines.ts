@@ -85,10 +85,11 @@ function findingsToLines(findings: readonly { name: string; lines: readonly stri
     namesByText.set(lines.join('\n'), names);
     return { name, lines, names, isFirst: names.push(name) === 1 };
   });
-  return grouped.flatMap(({ name, lines: [first, ...rest], names, isFirst }) => {
-    if (names.length <= repeatsMax) return [`  ${name}${first}`, ...rest];
-    return isFirst ? [`  ${listNames(names)}${first}`, ...rest] : [];
-  });
+  return grouped
+    .filter(({ names, isFirst }) => isFirst || names.length <= repeatsMax)
+    .flatMap(({ name, lines, names }) =>
+      lines.with(0, `  ${names.length <= repeatsMax ? name : listNames(names)}${lines[0]}`),
+    );
 }
 
 /** What one failure can lose, each thing once. */
