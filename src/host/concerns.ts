@@ -70,11 +70,12 @@ export class Concerns {
     return () => void this.#checks.delete(find);
   }
 
-  /** The warnings of `list`, and the first 200 that the checks find now. */
+  /** The warnings of `list`, and the first 200 that the checks find now. Those of tenants come last, so that they push out none of the operator. */
   examine(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();
     const found = [...this.#checks]
       .flatMap((find) => find())
+      .toSorted((left, right) => Number(left.tenant !== undefined) - Number(right.tenant !== undefined))
       .slice(0, concernsMax)
       .map((concern) => toRaised(concern, this.#foundAtMs.get(concern.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));

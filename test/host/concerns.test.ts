@@ -6,6 +6,14 @@ function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'it
 }
 
 describe('the concerns of a node', () => {
+  it('keep those of the operator when tenants have too many', () => {
+    const concerns = new Concerns({ wallMs: () => 7 });
+    concerns.addCheck(() => Array.from({ length: 300 }, (_, n) => ({ ...about(`stream ${n}`), tenant: 'acme' })));
+    concerns.addCheck(() => [about('copies')]);
+    const found = concerns.examine();
+    assert.deepEqual([found.length, found[0]?.subject], [200, 'copies']);
+  });
+
   it('stay until they are cleared', () => {
     const concerns = new Concerns({ wallMs: () => 7 });
     const clear = concerns.raise(about('stream a'));
