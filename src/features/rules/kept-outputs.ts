@@ -4,6 +4,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
+import { isAtLimit } from '../../state/streams/api/engine.js';
 import { joinRetries, type RetryPlace, type StepTarget } from './step-retries.js';
 
 /** Steps copy a message with all its fields, so this one reaches each of them. */
@@ -102,7 +103,7 @@ export class KeptOutputs {
         const error = ClusterError.from(result.reason, 'internal');
         if (!this.#passes(target, error)) return true;
         step.isFull = error.code === 'disk-full';
-        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(step.isFull);
+        if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
         if (cancel.cancelled) return false;
       }
     } finally {

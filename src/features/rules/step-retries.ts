@@ -15,8 +15,8 @@ export interface StepTarget {
 
 /** The place of a step among those that wait for one target. It keeps the place through its attempts. The first attempt of a later step can overtake it. */
 export interface RetryPlace {
-  /** Resolves when the step should try again, or is cancelled. `isFull` says why its last attempt has failed. */
-  wait(isFull: boolean): Promise<void>;
+  /** Resolves when the step should try again, or is cancelled. `isAtLimit` says that the limit of a stream has refused its last attempt. */
+  wait(isAtLimit: boolean): Promise<void>;
   /** It MUST be called once, at the end of the step. */
   leave(): void;
 }
@@ -59,7 +59,7 @@ class RetryQueue {
   #rotatingLeft = 0;
   /** The last end of a step, or else the first failure. */
   #stuckSinceMs: number;
-  #isFull = false;
+  #isAtLimit = false;
 
   constructor(clock: Clock, tenant: string | undefined, onEmpty: () => void) {
     this.#clock = clock;
@@ -75,8 +75,8 @@ class RetryQueue {
     this.#steps.add(step);
     if (!this.#listened.has(cancel)) this.#listen(cancel);
     return {
-      wait: (isFull) => {
-        this.#isFull = isFull;
+      wait: (isAtLimit) => {
+        this.#isAtLimit = isAtLimit;
         this.#rotate();
         return new Promise((resolve) => void (step.proceed = resolve));
       },
@@ -94,8 +94,8 @@ class RetryQueue {
     return {
       kind: 'at-risk',
       subject: `steps for ${target}`,
-      message: `They wait, and so do their reports, because it ${this.#isFull ? 'is full' : 'is away or busy'}.`,
-      remedy: this.#isFull
+      message: `They wait, and so do their reports, because ${this.#isAtLimit ? 'it is full' : 'its nodes are away, busy or short of disk space'}.`,
+      remedy: this.#isAtLimit
         ? 'Repair what reads it, or raise its limit. The steps then go on by themselves.'
         : 'The steps go on by themselves when its nodes work again.',
     };

@@ -8,7 +8,12 @@ import { sleep } from '../../../src/core/time/waiting.js';
 import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
 import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
 import { KeptOutputs } from '../../../src/features/rules/kept-outputs.js';
-import { serverRequestsMax, TenantRequests } from '../../../src/features/rules/quota/tenant-requests.js';
+import {
+  ruleRequestsMin,
+  serverRequestsMax,
+  TenantRequests,
+} from '../../../src/features/rules/quota/tenant-requests.js';
+import { findStuckTargets } from '../../../src/features/rules/step-retries.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
@@ -37,6 +42,19 @@ describe('thousands of steps that wait for a full stream', () => {
     isFull = false;
     await clock.runAsync(1000);
     assert.deepEqual([storedCount, await kept], [3000, true]);
+  });
+
+  it('tell a stream at its limit from a full disk', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const atLimit = new ClusterError('disk-full', 'at its limit', { details: { reason: 'limit' } });
+    send(clock, 'acme', 1, () => Promise.reject(atLimit));
+    send(clock, 'zeta', 1, () => Promise.reject(new ClusterError('disk-full', 'the disk is nearly full')));
+    await clock.runAsync(11_000);
+    const remedies = ['acme', 'zeta'].flatMap((tenant) => findStuckTargets(clock, tenant).map(({ remedy }) => remedy));
+    assert.deepEqual(
+      remedies.map((remedy) => remedy.includes('raise its limit')),
+      [true, false],
+    );
   });
 
   it('keep their order, and all end soon when the stream is removed', async () => {
@@ -125,14 +143,15 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     };
     for (const id of numbers(1000)) void run('http://one', id);
     void run('http://two', 'other');
+    for (let left = ruleRequestsMin; left > 0; left -= 1) void run('http://one', 'other', stop);
     const stopped = assert.rejects(run('http://one', 'stopped', stop), { code: 'cancelled' });
     await clock.runAsync(1000);
-    assert.deepEqual(sent, [...numbers(serverRequestsMax), 'other']);
+    assert.deepEqual(sent, [...numbers(serverRequestsMax), 'other', 'other', 'other']);
     stop.cancel();
     await stopped;
     answer.resolve();
     await clock.runAsync(1000);
-    assert.deepEqual([endedCount, sent.filter((id) => id !== 'other')], [1001, numbers(1000)]);
+    assert.deepEqual([endedCount, sent.filter((id) => id !== 'other')], [1003, numbers(1000)]);
     assert.ok(turnMax <= 50, `${turnMax} answers in one turn`);
   });
 
@@ -158,6 +177,49 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
       'hung deadline-exceeded': 3 * serverRequestsMax,
     });
   });
+
+  function start() {
+    const clock = new Simulator({ seed: 1 });
+    const requests = new TenantRequests(clock);
+    /** Sends as a new rule. */
+    const run = (count: number, timeoutMs: number, send: () => Promise<unknown>) => {
+      const request = { origin: 'http://one', timeoutMs, cancel: new CancelSource() };
+      return Promise.allSettled(numbers(count).map(() => requests.run('acme', request, send)));
+    };
+    return { clock, run, countWarnings: () => requests.findConcerns('acme').length };
+  }
+
+  it('fail no request of another rule, whose answers do not hide the warning', async () => {
+    const { clock, run, countWarnings } = start();
+    void run(serverRequestsMax + 50, 60_000, () => new Pending().promise);
+    const ends = run(100, 10_000, () => sleep(clock, 300));
+    await clock.runAsync(12_000);
+    assert.equal(countWarnings(), 1);
+    await clock.runAsync(8000);
+    assert.deepEqual(new Set((await ends).map(({ status }) => status)), new Set(['fulfilled']));
+  });
+
+  it('are few with many rules', async () => {
+    const { clock, run } = start();
+    const send = mock.fn(() => new Pending().promise);
+    for (let left = 150; left > 0; left -= 1) void run(10, 60_000, send);
+    await clock.runAsync(5000);
+    const openCount = send.mock.callCount();
+    assert.ok(openCount >= 300 && openCount <= serverRequestsMax + 300, `${openCount} requests`);
+  });
+
+  for (const [code, warningCount] of [
+    ['deadline-exceeded', 1],
+    ['rejected', 0],
+  ] as const) {
+    it(`raise ${warningCount} warnings if they follow each other and end with ${code}`, async () => {
+      const { clock, run, countWarnings } = start();
+      const fail = () => sleep(clock, 6000).then(() => Promise.reject(new ClusterError(code, 'not taken')));
+      void run(2 * serverRequestsMax, 60_000, fail);
+      await clock.runAsync(11_000);
+      assert.equal(countWarnings(), warningCount);
+    });
+  }
 
   it('are refused before their wait if the origin is forbidden', async () => {
     const limit = mock.fn(() => Promise.reject(new Error('it has waited')));

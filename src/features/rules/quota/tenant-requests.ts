@@ -1,7 +1,7 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import { perClock } from '../../../core/time/per-clock.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
@@ -9,6 +9,8 @@ import { awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
 
 /** The open requests of a tenant's rules to one server. One rule can have as many. */
 export const serverRequestsMax = 256;
+/** A rule can have so many even then, so that a path that hangs does not stop the rules that use another one. */
+export const ruleRequestsMin = 2;
 /** To begin a request, or to go on with its answer, takes as long as this number of deliveries. */
 const requestWeight = 20;
 
@@ -16,17 +18,23 @@ const requestWeight = 20;
 export interface LimitedRequest {
   readonly origin: string;
   readonly timeoutMs: number;
+  /** That of its rule. */
   readonly cancel: CancelToken;
 }
 
-interface Server {
-  readonly tenant: string;
-  readonly origin: string;
+/** The requests to one server, of all rules or of one. It exists while one is open. */
+interface Requests {
   openCount: number;
   /** Its last answer, or else the first request. */
   silentSinceMs: number;
   /** Each gives its request a place. */
   readonly waiting: Set<() => void>;
+}
+
+interface Server extends Requests {
+  readonly tenant: string;
+  readonly origin: string;
+  readonly rules: Map<CancelToken, Requests>;
 }
 
 /**
@@ -44,53 +52,69 @@ export class TenantRequests {
 
   /** Sends in the order of these calls, and settles like `send`. Rejects with `deadline-exceeded` or `cancelled` if it gets no place. */
   async run<Answer>(tenant: string, request: LimitedRequest, send: () => Promise<Answer>): Promise<Answer> {
-    const { origin } = request;
+    const { origin, cancel } = request;
     const key = `${tenant} ${origin}`;
-    let server = this.#servers.get(key);
-    server ??= { tenant, origin, openCount: 0, silentSinceMs: this.#clock.now(), waiting: new Set() };
+    const server: Server = this.#servers.get(key) ?? { tenant, origin, rules: new Map(), ...this.#createRequests() };
+    const rule = server.rules.get(cancel) ?? this.#createRequests();
     this.#servers.set(key, server);
-    if (server.openCount < serverRequestsMax) server.openCount += 1;
-    else await this.#waitForPlace(server, request);
+    server.rules.set(cancel, rule);
+    if (server.openCount < serverRequestsMax || rule.openCount < ruleRequestsMin) countOpen(server, rule, 1);
+    else await this.#waitForPlace(server, rule, request);
+    let isAnswered = true;
     try {
       await this.#awaitTurn(tenant);
-      const answer = await send();
-      server.silentSinceMs = this.#clock.now();
-      return answer;
+      return await send();
+    } catch (error) {
+      // A refusal is an answer too.
+      const code = readField(error, 'code');
+      isAnswered = code !== 'deadline-exceeded' && code !== 'cancelled';
+      throw error;
     } finally {
-      const [next] = server.waiting;
-      if (next !== undefined) next();
-      else if ((server.openCount -= 1) === 0) this.#servers.delete(key);
+      if (isAnswered) server.silentSinceMs = rule.silentSinceMs = this.#clock.now();
+      countOpen(server, rule, -1);
+      if (rule.openCount < ruleRequestsMin) admitFirst(rule);
+      if (server.openCount < serverRequestsMax) admitFirst(server);
+      if (rule.openCount === 0) server.rules.delete(cancel);
+      if (server.openCount === 0) this.#servers.delete(key);
       await this.#awaitTurn(tenant);
     }
   }
 
-  /** A warning for each server of the tenant that hangs. */
+  /** A warning for each server of the tenant that hangs for one of its rules. */
   findConcerns(tenant: string): readonly Concern[] {
+    const isStuck = ({ silentSinceMs }: Requests): boolean => this.#clock.now() - silentSinceMs >= stuckAfterMs;
     return [...this.#servers.values()]
-      .filter((server) => server.tenant === tenant && this.#clock.now() - server.silentSinceMs >= stuckAfterMs)
+      .filter((server) => server.tenant === tenant && [...server.rules.values()].some(isStuck))
       .map(({ origin }) => ({
         kind: 'at-risk',
         tenant,
         subject: `requests of tenant ${tenant} to ${origin}`,
-        message: `The server has answered none for ${stuckAfterMs / 1000} s or more, so the rules that send them fall behind.`,
+        message: `The server has answered none from at least one rule for ${stuckAfterMs / 1000} s or more, so that rule falls behind.`,
         remedy: 'Repair that server, or correct the rules.',
       }));
   }
 
-  /**
-   * The request that ends hands its place on, so the count stays. An answer to another request begins the timeout again, because our own queue must not
-   * fail the requests to a server that works.
-   */
-  async #waitForPlace(server: Server, { origin, timeoutMs, cancel }: LimitedRequest): Promise<void> {
+  #createRequests(): Requests {
+    return { openCount: 0, silentSinceMs: this.#clock.now(), waiting: new Set() };
+  }
+
+  /** An answer to another request begins the timeout again, because our own queue must not fail the requests to a server that works. */
+  async #waitForPlace(server: Server, rule: Requests, { origin, timeoutMs, cancel }: LimitedRequest): Promise<void> {
     const clock = this.#clock;
     let wake: (() => void) | undefined;
-    const enter = (): void => {
+    const leave = (): void => {
       server.waiting.delete(enter);
+      rule.waiting.delete(enter);
+    };
+    const enter = (): void => {
+      leave();
+      countOpen(server, rule, 1);
       wake?.();
     };
     const onPlace = (done: () => void): void => void (wake = done);
     const onCancel = (done: () => void) => cancel.listen(done);
     server.waiting.add(enter);
+    rule.waiting.add(enter);
     for (
       let restMs = timeoutMs;
       restMs > 0 && !cancel.cancelled;
@@ -99,7 +123,7 @@ export class TenantRequests {
       await waitFor(clock, restMs, onPlace, onCancel);
       if (!server.waiting.has(enter)) return;
     }
-    server.waiting.delete(enter);
+    leave();
     await awaitTurnToGiveUp(clock);
     if (cancel.cancelled) throw new ClusterError('cancelled', 'the rule has stopped before it sent its request');
     throw new ClusterError('deadline-exceeded', `${origin} did not answer earlier requests within ${timeoutMs} ms`);
@@ -112,3 +136,13 @@ export class TenantRequests {
 
 /** Those of the node that has this clock. */
 export const tenantRequestsOf: (clock: Clock) => TenantRequests = perClock((clock) => new TenantRequests(clock));
+
+function countOpen(server: Requests, rule: Requests, change: number): void {
+  server.openCount += change;
+  rule.openCount += change;
+}
+
+function admitFirst({ waiting }: Requests): void {
+  const [enter] = waiting;
+  enter?.();
+}
