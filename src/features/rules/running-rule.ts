@@ -178,6 +178,7 @@ export class RunningRule {
     this.#useFacts(old, next);
     // This version may lack the step that is stuck.
     this.#openSteps.clear();
+    this.#openEvents?.forgetAges();
     this.monitor.forgetFailures();
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);

@@ -336,7 +336,7 @@ function showResources(
 }
 
 /** Weak points do not count: they follow from the setup, and no fault has happened. */
-function checkHealth(reports: readonly NodeReport[]): void {
+export function checkHealth(reports: readonly NodeReport[]): void {
   const subjects = reports.flatMap(({ concerns = [], resources }) => [
     // The load of a tenant and the mistakes in its running rules are its own.
     ...concerns.flatMap(({ kind, subject, tenant }) => (kind === 'at-risk' && tenant !== undefined ? [] : [subject])),

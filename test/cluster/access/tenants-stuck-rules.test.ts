@@ -9,6 +9,7 @@ import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
 import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
+import { checkHealth } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { TenantSite } from './tenant-site.js';
 
@@ -55,6 +56,30 @@ describe('a tenant whose rules have stuck outputs', () => {
       const countAcks = await send('b', 40);
       await site.plant.pass(1000);
       assert.deepEqual([waitingCount > others, quota.keepingCount, countAcks()], [true, waitingCount, 40]);
+    });
+
+    it('goes on with a corrected rule', async () => {
+      await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+      await send('in', 10);
+      await site.plant.pass(2000);
+      quota.keepingCount += others;
+      await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
+      await site.plant.pass(1000);
+      const countAcks = await send('in', 10);
+      await site.plant.pass(1000);
+      assert.equal(countAcks(), 10);
+    });
+
+    it('cannot get ever more of them with new versions that are stuck too', async () => {
+      await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+      await send('in', 10);
+      await site.plant.pass(2000);
+      const waitingCount = (quota.keepingCount += 3 * others);
+      await site.plant.apply(toRule('r', 'from: /mqtt/in, where: value != null, stream: full'));
+      await site.plant.pass(1000);
+      await send('in', 10);
+      await site.plant.pass(500);
+      assert.equal(quota.keepingCount, waitingCount);
     });
 
     it('gets no further ones from a rule that sends only some events to the full stream', async () => {
@@ -154,6 +179,29 @@ describe('a tenant whose rules have stuck outputs', () => {
       await site.plant.pass(100);
       await send('in', 60);
       await expectCause(/clients of tenant acme at-risk: They are read more slowly.* lack steps/, release);
+    });
+
+    it('with another remedy if its clients wait for answers', async () => {
+      await start(toStream(1));
+      mock.method(tenantTurnsOf(site.node.parts.clock), 'findHeldBack', () => [{ tenant: 'acme', cause: 'answers' }]);
+      const status = await readStatus('admin@acme');
+      assert.match(status, /wait for its rules and streams.*Repair the stream/s);
+      assert.doesNotMatch(status, /Send fewer/);
+    });
+
+    it('and fails the check of the operator only if work has stopped', async () => {
+      await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+      await send('in', 10);
+      await site.plant.pass(12_000);
+      const [report] = JSON.parse(await site.read('root', 'resources/status')) as NodeReport[];
+      const steps = report?.concerns?.find(({ subject }) => subject.startsWith('steps for'));
+      assert.ok(report !== undefined && steps !== undefined);
+      const { tenant, ...ofOperator } = steps;
+      assert.equal(tenant, 'acme');
+      checkHealth([{ ...report, concerns: [steps] }]);
+      for (const concern of [ofOperator, { ...steps, kind: 'stopped' as const }]) {
+        assert.throws(() => checkHealth([{ ...report, concerns: [concern] }]), /needs attention: steps for/);
+      }
     });
   });
 });

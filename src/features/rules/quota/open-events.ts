@@ -3,6 +3,8 @@ import type { TenantQuota } from './tenant-quota.js';
 
 /** The open events of all rules of a tenant. More than a healthy load has. */
 const keepingMax = 8192;
+/** Each new version of a stuck rule takes events for `oldMs`, so from this number on none gets that time. */
+const forgettingMax = 50_000;
 /** A rule with an event of this age is one of the causes. */
 const oldMs = 1000;
 /** A rule can always have so many for each number of hops. Otherwise rules that feed each other could wait for ever, once the tenant is above every limit. */
@@ -12,7 +14,7 @@ const fewEvents = 4;
 export class OpenEvents {
   readonly #clock: Clock;
   readonly #quota: TenantQuota;
-  /** The oldest first. */
+  /** Those since `forgetAges`, the oldest first. */
   readonly #events = new Set<{ readonly sinceMs: number }>();
   readonly #countByFill = new Map<number, number>();
 
@@ -38,6 +40,11 @@ export class OpenEvents {
       this.#events.delete(event);
       this.#count(fillMax, -1);
     };
+  }
+
+  /** For a new version of the rule. The events of the versions before still count for the tenant. */
+  forgetAges(): void {
+    if (this.#quota.keepingCount < forgettingMax) this.#events.clear();
   }
 
   #count(fillMax: number, change: number): void {

@@ -17,10 +17,16 @@ import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wire
 const searchMs = 5000;
 /** A shorter wait of the senders is part of a burst. */
 const heldBackMs = 2000;
-const waitCauses: Readonly<Record<WaitCause, string>> = {
-  steps: 'its rules lack steps',
-  answers: 'many of its messages wait for its rules and streams',
-  slices: 'its messages need more than its time slices',
+const waitCauses: Readonly<Record<WaitCause, { readonly reason: string; readonly remedy: string }>> = {
+  steps: { reason: 'its rules lack steps', remedy: 'Send fewer messages, or make the rules simpler.' },
+  answers: {
+    reason: 'many of its messages wait for its rules and streams',
+    remedy: 'Repair the stream or rule that has a warning. If none has one, a node is slow or does not answer.',
+  },
+  slices: {
+    reason: 'its messages need more than its time slices',
+    remedy: 'Send fewer messages, or let each one meet fewer rules and subscribers.',
+  },
 };
 
 /** Shows, suspends, resumes, restores and removes tenants. See docs/decisions/0111-the-end-of-a-tenant.md. */
@@ -121,8 +127,8 @@ export class NodeTenants {
       kind: 'at-risk',
       tenant,
       subject: `clients of tenant ${tenant}`,
-      message: `They are read more slowly, because ${waitCauses[cause]}.`,
-      remedy: 'Send fewer messages, or let each one meet fewer or simpler rules.',
+      message: `They are read more slowly, because ${waitCauses[cause].reason}.`,
+      remedy: waitCauses[cause].remedy,
     }));
   }
 
