@@ -176,17 +176,21 @@ export class RunningRule {
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
     this.#useForWaiting(next, joins, run);
     this.#useFacts(old, next);
-    // This version may lack the step that is stuck.
-    this.#openSteps.clear();
-    this.#openEvents?.forgetAges();
-    this.monitor.forgetFailures();
-    this.monitor.note = undefined;
+    this.#forgetTroubles();
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
     this.#fetchLatest(before, cluster);
     this.#subscribe();
     this.#readPresent();
     this.#useTotal();
     await Promise.all([clearing, stays ? before.state.reload(next.plan) : before?.erase()]);
+  }
+
+  /** A new version may lack the step that is stuck or fails. */
+  #forgetTroubles(): void {
+    this.#openSteps.clear();
+    this.#openEvents?.forgetAges();
+    this.monitor.forgetFailures();
+    this.monitor.note = undefined;
   }
 
   pause(isAsked: boolean): void {
