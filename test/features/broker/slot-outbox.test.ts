@@ -33,4 +33,25 @@ describe('the outbox of a broker', () => {
     assert.equal(await tickAfter(1000), 'ab');
     assert.deepEqual([await tickAfter(30_000), counters.slotTimeouts], ['abc', 3]);
   });
+
+  it('repeats a few refused commands in each tick, and a backlog once a second or when its slot has moved', async () => {
+    for (const [count, expected] of [
+      [10, 20],
+      [4000, 2],
+    ] as const) {
+      const clock = new Simulator({ seed: 1 });
+      const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
+      const peers = { ask: async () => ({ confirmed: [], answers: [] }) } as unknown as BrokerPeers;
+      const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
+      for (let left = count; left > 0; left -= 1) outbox.post([0], { kind: 'probe', filter: 'a' });
+      for (let ticks = 20; ticks > 0; ticks -= 1) {
+        outbox.tick();
+        await clock.runAsync(100);
+      }
+      assert.equal(counters.slotRetries, expected);
+      outbox.onMoved(0);
+      await clock.runAsync(1);
+      assert.equal(counters.slotRetries, expected + 1);
+    }
+  });
 });

@@ -33,6 +33,8 @@ interface SlotQueue {
   isSending: boolean;
   /** It has a command that must not wait for others. */
   isUrgent: boolean;
+  /** No tick sends it again before this time. */
+  retryAt: number;
 }
 
 /**
@@ -130,7 +132,7 @@ export class SlotOutbox {
     if (this.isEmpty) return;
     const now = this.#deps.clock.now();
     for (const queue of this.#queues.values()) {
-      this.#plan(queue);
+      if (now >= queue.retryAt) this.#plan(queue);
       for (; queue.lookedAt < queue.posted.length; queue.lookedAt += 1) {
         const posted = must(queue.posted[queue.lookedAt], 'a posted command');
         if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
@@ -151,7 +153,7 @@ export class SlotOutbox {
   #queueOf(slot: number): SlotQueue {
     let queue = this.#queues.get(slot);
     if (queue === undefined) {
-      queue = { slot, posted: [], lookedAt: 0, owner: undefined, isSending: false, isUrgent: false };
+      queue = { slot, posted: [], lookedAt: 0, owner: undefined, isSending: false, isUrgent: false, retryAt: 0 };
       this.#queues.set(slot, queue);
     }
     return queue;
@@ -194,7 +196,7 @@ export class SlotOutbox {
   }
 
   async #send(owner: string, queues: readonly SlotQueue[]): Promise<void> {
-    const { peers, source, counters } = this.#deps;
+    const { peers, source, counters, clock } = this.#deps;
     const commands = firstCommands(queues);
     const reply = await peers.ask(owner, { kind: 'commands', source, slots: queues.map(({ slot }) => slot), commands });
     const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
@@ -204,6 +206,7 @@ export class SlotOutbox {
       queue.isSending = false;
       if (!confirmed.has(queue.slot)) {
         queue.owner = undefined;
+        queue.retryAt = clock.now() + commands.length / retriesPerMs;
         continue;
       }
       queue.lookedAt = Math.max(0, queue.lookedAt - removeUpTo(queue.posted, last));
@@ -280,6 +283,8 @@ export function answerToCode(value: Answer): number {
 }
 
 const soonMs = 20;
+/** A full request waits a second. In each tick, the backlog of a failover would take the CPU time that the failover needs. */
+const retriesPerMs = 4;
 /** A message must fit into one write of its slot. */
 const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;
