@@ -63,7 +63,7 @@ export class GuestLinks implements Links {
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello };
     this.direct = new DirectLinks(this.#dialDeps);
     this.#exchanger = new Exchanger(this.#dialDeps, options);
-    this.#drain = new StreamDrain(deps.clock, this.#hub);
+    this.#drain = new StreamDrain(deps.clock, (kinds) => this.#hub.streamCount(kinds) === 0);
   }
 
   /**

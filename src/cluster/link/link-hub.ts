@@ -33,8 +33,6 @@ import { findKind, helloByte, kindBytes } from './stream-kinds.js';
 export class LinkHub implements LinkOwner {
   readonly self: NodeId;
   readonly metrics: LinkMetrics;
-  /** How many wait for the end of a stream. Without them nobody hears of each read and write. */
-  drainCount = 0;
   readonly #deps: LinkHubDeps;
   readonly #options: LinkOptions;
   readonly #events: HubEvents;
@@ -109,6 +107,8 @@ export class LinkHub implements LinkOwner {
   /** Marks a connection as up, with its peer. `isNamed` makes it the link that `findLink` returns; an exchange has none. */
   bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
     link.bringUp(peer);
+    // Such links carry the registry. If its heartbeats waited behind the data of all peers, an overload would cost each node its session.
+    if (!isNamed && peer.role === 'peer') link.connection.reserveReadTime?.();
     if (!isNamed) return;
     this.#byName.set(peer.name, link);
     this.metrics.count('up');
@@ -163,7 +163,7 @@ export class LinkHub implements LinkOwner {
   }
 
   onMoved(): void {
-    if (this.drainCount > 0) this.#events.onMoved();
+    this.#events.onMoved();
   }
 
   onTick(link: RsocketLink): void {

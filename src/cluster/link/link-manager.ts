@@ -104,7 +104,7 @@ export class LinkManager implements Links {
         install: (link, peer) => this.#install(link, peer),
       },
     );
-    this.#drain = new StreamDrain(deps.clock, this.#hub);
+    this.#drain = new StreamDrain(deps.clock, (kinds) => this.#hub.streamCount(kinds) === 0);
   }
 
   /** Starts to dial the present members and those that join later. */

@@ -2,24 +2,21 @@ import type { Clock } from '../../core/clock.js';
 import { Listeners } from '../../core/listeners.js';
 import { waitUntil } from '../../core/time/waiting.js';
 import type { StreamKind } from './api.js';
-import type { LinkHub } from './link-hub.js';
-
-type DrainedHub = Pick<LinkHub, 'drainCount' | 'streamCount'>;
 
 /** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */
 export class StreamDrain {
   readonly #clock: Clock;
-  readonly #hub: DrainedHub;
+  readonly #isIdle: (kinds: readonly StreamKind[]) => boolean;
   readonly #waiting = new Listeners<void>();
 
-  constructor(clock: Clock, hub: DrainedHub) {
+  constructor(clock: Clock, isIdle: (kinds: readonly StreamKind[]) => boolean) {
     this.#clock = clock;
-    this.#hub = hub;
+    this.#isIdle = isIdle;
   }
 
   /** Resolves true when no stream of these kinds is open, false after `timeoutMs`. */
   wait(timeoutMs: number, kinds: readonly StreamKind[]): Promise<boolean> {
-    return this.#until(() => this.#hub.streamCount(kinds) === 0, timeoutMs);
+    return this.#until(() => this.#isIdle(kinds), timeoutMs);
   }
 
   /** Resolves true when the condition holds, or false after the longest time that a connection takes to end. */
@@ -32,12 +29,7 @@ export class StreamDrain {
   }
 
   async #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    this.#hub.drainCount += 1;
-    try {
-      return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
-    } finally {
-      this.#hub.drainCount -= 1;
-    }
+    return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
   }
 }
 

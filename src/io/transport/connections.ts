@@ -60,6 +60,8 @@ export interface Connection {
   resume(): void;
   /** Optional, inside `onBytes`: the next read waits a millisecond, so that many small packets come together. */
   readLater?(): void;
+  /** Optional, at most once: this connection does not wait for its turn behind the ordinary ones, however much they bring. */
+  reserveReadTime?(): void;
   /** Optional: all bytes that have come, also those that TLS or WebSocket still holds back. */
   readonly countBytes?: (() => number) | undefined;
   /** Sends what is buffered, then closes both directions within a limited time. */

@@ -13,11 +13,18 @@ export class ReadTimeSlice {
   #isTurn = false;
   #isSpent = false;
   #begunAt: MonotonicMs;
+  #reserved: ReadTimeSlice | undefined;
 
   constructor(clock: Clock, sliceMs: number) {
     this.#clock = clock;
     this.#sliceMs = sliceMs;
     this.#begunAt = clock.now();
+  }
+
+  /** A second time slice, see `Connection.reserveReadTime`. */
+  get reserved(): ReadTimeSlice {
+    this.#reserved ??= new ReadTimeSlice(this.#clock, this.#sliceMs);
+    return this.#reserved;
   }
 
   /** Says whether a connection may deliver bytes now. After it did, it MUST call `mayReadMore`. */

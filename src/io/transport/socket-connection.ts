@@ -45,7 +45,7 @@ export class SocketConnection implements Connection {
   readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
-  readonly #reading: ReadTimeSlice;
+  #reading: ReadTimeSlice;
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
@@ -151,6 +151,10 @@ export class SocketConnection implements Connection {
 
   readLater(): void {
     this.#readsLater = true;
+  }
+
+  reserveReadTime(): void {
+    this.#reading = this.#reading.reserved;
   }
 
   end(): void {

@@ -44,6 +44,8 @@ export class TappedConnections implements Connections {
   readonly dialed: Connection[] = [];
   /** Dials fail while it is set. */
   isCut = false;
+  /** The calls of `reserveReadTime`, on dialed and accepted connections. */
+  reservedCount = 0;
 
   constructor(inner: Connections) {
     this.#inner = inner;
@@ -53,13 +55,18 @@ export class TappedConnections implements Connections {
     return this.#inner.tls;
   }
 
-  listen: Connections['listen'] = (local, accept) => this.#inner.listen(local, accept);
+  listen: Connections['listen'] = (local, accept) =>
+    this.#inner.listen(local, (connection) => accept(this.#tap(connection)));
 
   dial: Connections['dial'] = async (to, options) => {
     const connection = await this.#inner.dial(this.isCut ? { ...to, port: 9 } : to, options);
     this.dialed.push(connection);
-    return connection;
+    return this.#tap(connection);
   };
+
+  #tap(connection: Connection): Connection {
+    return Object.assign(connection, { reserveReadTime: () => void (this.reservedCount += 1) });
+  }
 }
 
 /** One node's links with everything that they need. */

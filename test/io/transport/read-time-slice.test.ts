@@ -68,7 +68,7 @@ describe('a connection among busy ones', () => {
     });
   }
 
-  it('keeps its bytes in order until its turn', () => {
+  it('keeps its bytes in order until its turn, unless it has reserved time', () => {
     const clock = new TurnClock();
     const reading = new ReadTimeSlice(clock, 2);
     const got: string[] = [];
@@ -104,5 +104,9 @@ describe('a connection among busy ones', () => {
     assert.deepEqual([a.take(Uint8Array.of(3)), b.take(Uint8Array.of(2))], [false, false], 'that was all of this turn');
     for (let turn = 0; turn < 6; turn += 1) clock.turn(0);
     assert.deepEqual(got.slice(4), ['a3', 'b2']);
+
+    c.reserveReadTime();
+    for (const connection of [a, a, b, c]) connection.take(Uint8Array.of(4));
+    assert.deepEqual(got.slice(6), ['a4', 'a4', 'c4']);
   });
 });

@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { introduce, LinkWorld } from './link-world.js';
+
+describe('a direct link, as the registry uses it', () => {
+  it('is read in reserved time at both ends, and the link of two members is not', async () => {
+    const world = new LinkWorld();
+    const [a, b] = [await world.add('a'), await world.add('b')];
+    introduce(a, b);
+    await world.until(() => a.links.findLink('b') !== undefined && b.links.findLink('a') !== undefined);
+    assert.deepEqual([a.connections.reservedCount, b.connections.reservedCount], [0, 0]);
+    await world.simulator.settle(a.links.direct.dial(b.links.self.address), 1000);
+    assert.deepEqual([a.connections.reservedCount, b.connections.reservedCount], [1, 1]);
+    await world.stop();
+  });
+});
