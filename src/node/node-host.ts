@@ -93,7 +93,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   get epoch(): number {
-    return this.running().membership.self.epoch;
+    const { membership } = this.running();
+    return membership.ownEpoch ?? membership.self.epoch;
   }
 
   get bus(): EventBus {

@@ -69,6 +69,8 @@ export interface DigestSource {
 export interface Membership {
   /** This node. `incarnation` and `metadata` change while it runs, and so may `epoch`. */
   readonly self: Member;
+  /** Optional. The same as `self.epoch`, without making a `Member`. */
+  readonly ownEpoch?: number;
   /** All members that were not removed, including this node, in no particular order. */
   members(): readonly Member[];
   findMember(name: string): Member | undefined;

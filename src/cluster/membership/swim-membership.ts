@@ -82,6 +82,10 @@ export class SwimMembership implements Membership {
     return this.#swim.view.self;
   }
 
+  get ownEpoch(): number {
+    return this.#swim.view.ownEpoch;
+  }
+
   /** The state machine, read-only. Simulations and their checkers look at it. */
   get swim(): Pick<SwimMachine, 'view' | 'counts' | 'phase'> {
     return this.#swim;

@@ -99,7 +99,7 @@ export class NodePlacement implements Placement {
       {
         name: this.#self,
         get epoch() {
-          return membership.self.epoch;
+          return membership.ownEpoch ?? membership.self.epoch;
         },
       },
       {

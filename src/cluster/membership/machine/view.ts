@@ -17,6 +17,10 @@ export class SwimView {
     return this.#facts.toMember(this.#parts.table.findSlot(this.#parts.self.life.name));
   }
 
+  get ownEpoch(): number {
+    return this.#parts.self.life.epoch;
+  }
+
   /** All members that are alive or suspect, including this node. Each call creates a new list. */
   members(): Member[] {
     const { table } = this.#parts;
