@@ -1,6 +1,6 @@
 import { after, type Clock, setSharedTimer } from '../../core/clock.js';
 
-/** The longest wait of a report for others, while batches are stored quickly. */
+/** The longest wait of a report for others, while the node has CPU time to spare. */
 export const beatMs = 20;
 /** The beat doubles up to this, so that the beats of all nodes still coincide. */
 export const beatMsMax: number = 16 * beatMs;
@@ -32,15 +32,15 @@ class OpenEvents {
  * a batch needs them once. The beat begins when a report comes while a recent one of an earlier turn is open. So a sender that waits for its
  * answers, also for those of a whole batch, waits for the beat only while others send too.
  *
- * The beat grows to the time that a batch takes to be stored. Nodes that are short of CPU time then make fewer batches, which gives that time back,
- * and no report waits longer for others than for its sinks.
+ * The beat grows to the time for which this process is busy while a batch is stored. A node that is short of CPU time then makes fewer batches,
+ * which gives that time back. Idle time does not count, because a batch can wait for the outputs of a rule, and so for the next beat.
  */
 export class Beat {
   readonly #clock: Clock;
   readonly #runs = new Set<() => void>();
   #isOn = false;
   #intervalMs = beatMs;
-  /** A moving average of the time from a beat to the first outcome of its batch. The first, because other events may have a sink that is stuck. */
+  /** A moving average of the busy time from a beat to the first outcome of its batch. The first, because other events may have a sink that is stuck. */
   #storingMs = 0;
   #open = new OpenEvents(-Infinity);
   #earlier = this.#open;
@@ -112,13 +112,14 @@ export class Beat {
   }
 
   #timeBatch(): void {
-    const sentMs = this.#clock.now();
+    const clock = this.#clock;
+    const beforeMs = clock.busyMs?.() ?? 0;
     this.#open.onFirstEnd = () => {
       // One batch that has waited for a failover must not slow down many later ones.
-      this.#storingMs += (Math.min(this.#clock.now() - sentMs, 2 * beatMsMax) - this.#storingMs) / 4;
+      this.#storingMs += (Math.min((clock.busyMs?.() ?? 0) - beforeMs, 2 * beatMsMax) - this.#storingMs) / 4;
       this.#intervalMs = beatMs;
       while (2 * this.#intervalMs <= Math.min(this.#storingMs, beatMsMax)) this.#intervalMs *= 2;
     };
-    this.#beginPeriod(sentMs);
+    this.#beginPeriod(clock.now());
   }
 }

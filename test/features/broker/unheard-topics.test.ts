@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { must } from '../../../src/core/assert.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
@@ -21,12 +22,12 @@ describe('a report that only its sinks get', () => {
   it('skips the bus, also while its device has a subscription', async () => {
     await start();
     const { bypass, forwarding } = hostOf(cluster.node('a')).clusterParts.bus;
-    const refuse = (): never => assert.fail('the bus was used');
+    const refuse = mock.fn(() => assert.fail('the bus was used'));
     Object.assign(bypass, { publish: refuse });
     Object.assign(must(forwarding, 'forwarding'), { publish: refuse });
     await connect('b', { clientId: 'other', filters: ['boiler/b2/command/+'] });
     const routed = await report();
-    assert.deepEqual([await countStored('reports'), device.state], [routed, 'connected']);
+    assert.deepEqual([await countStored('reports'), refuse.mock.callCount()], [routed, 0]);
   });
 
   it('reaches each new subscriber of the bus, here or on another node, and stops with it', async () => {

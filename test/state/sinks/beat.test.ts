@@ -17,10 +17,10 @@ function open() {
 }
 
 /** The function sends a report every 5 ms for 6 s, and returns the time between the last two batches. */
-function createSender(): (storingMs: (index: number) => number) => Promise<number> {
+function createSender(busyShare: number): (storingMs: (index: number) => number) => Promise<number> {
   const cluster = new SimCluster(1, []);
   const { simulator } = cluster;
-  const beat = new Beat(simulator);
+  const beat = new Beat(Object.assign(simulator, { busyMs: () => simulator.now() * busyShare }));
   return async (storingMs) => {
     const sentAt = new Set<number>();
     for (let index = 0; index < 1200; index += 1) {
@@ -82,8 +82,8 @@ describe('the beat of reports', () => {
     }
   });
 
-  it('grows to the time in which a batch is stored, and shrinks with it', async () => {
-    const sendFor = createSender();
+  it('grows to the time in which a busy node stores a batch, and shrinks with it', async () => {
+    const sendFor = createSender(1);
     assert.equal(await sendFor(() => 10), beatMs);
     assert.equal(await sendFor(() => 100), 4 * beatMs);
     assert.equal(await sendFor(() => 1500), beatMsMax);
@@ -91,7 +91,11 @@ describe('the beat of reports', () => {
   });
 
   it('does not grow for a slow sink that only some reports have', async () => {
-    assert.equal(await createSender()((index) => (index % 2 === 0 ? 10 : 1500)), beatMs);
+    assert.equal(await createSender(1)((index) => (index % 2 === 0 ? 10 : 1500)), beatMs);
+  });
+
+  it('does not grow while the node mostly waits', async () => {
+    assert.equal(await createSender(0.1)(() => 300), beatMs);
   });
 
   it('lets a large batch go at the end of its turn', async () => {

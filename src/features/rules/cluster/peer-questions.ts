@@ -3,6 +3,7 @@ import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { AdaptiveTimeout } from '../../../core/time/adaptive-timeout.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { ChangeAnswer } from '../state/change-questions.js';
@@ -18,12 +19,13 @@ const changesContract = defineService('scalebus.rule-changes', {
 });
 
 /** An owner answers at once. If it is only busy, an earlier end would give it more work. */
-const answerMsMax = 5000;
+const answerMs = 1000;
 
 /** Carries the questions of `ChangeQuestions` to the rules of this node and of others. */
 export class PeerQuestions implements RuleQuestions {
   readonly #node: HostNode;
   readonly #placement: Placement;
+  readonly #timeout: AdaptiveTimeout;
   readonly #answering = new Set<string>();
   readonly #subscription: Subscription;
   readonly #client: ServiceClient<typeof changesContract.methods>;
@@ -33,6 +35,7 @@ export class PeerQuestions implements RuleQuestions {
     const { rpc } = node;
     this.#node = node;
     this.#placement = placement;
+    this.#timeout = new AdaptiveTimeout(node.parts.clock, answerMs);
     this.#client = rpc.client(changesContract);
     rpc.register(changesContract, { judge: ({ role, events }) => this.#answer(role, events) }, { id: 'node' });
     this.#subscription = rpc.instances$(changesContract).subscribe(({ kind, instance }) => {
@@ -59,7 +62,11 @@ export class PeerQuestions implements RuleQuestions {
   async ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer> {
     try {
       if (owner === this.#node.name) return this.#answer(role, events);
-      return await outsideCalls(() => this.#client.judge({ role, events }, { node: owner, timeoutMs: answerMsMax }));
+      const sentMs = this.#node.parts.clock.now();
+      const options = { node: owner, timeoutMs: this.#timeout.at(sentMs) };
+      const answer = await outsideCalls(() => this.#client.judge({ role, events }, options));
+      this.#timeout.answered(sentMs);
+      return answer;
     } catch (error) {
       this.#node.parts.logger.debug('the owner of a key did not answer, so its events are forwarded', { owner, error });
       return [];

@@ -71,7 +71,7 @@ export const placementLimits: PlacementLimits = {
 
 /** The limits for a cluster that is slow as a whole, see `ReplicaLeases.slowdown`. */
 export function toSlowLimits(slowdown: number): PlacementLimits {
-  const { askAgainMs, askBehindMs, silentMs, restartMs, offerMs, handoverMs } = placementLimits;
+  const { askAgainMs, askBehindMs, silentMs, restartMs, offerMs } = placementLimits;
   return {
     ...placementLimits,
     askAgainMs: askAgainMs * slowdown,
@@ -79,6 +79,5 @@ export function toSlowLimits(slowdown: number): PlacementLimits {
     silentMs: silentMs * slowdown,
     restartMs: restartMs * slowdown,
     offerMs: offerMs * slowdown,
-    handoverMs: handoverMs * slowdown,
   };
 }

@@ -29,10 +29,10 @@ export class ReplicaLeases {
     return this.#slowdown;
   }
 
-  /** Called before each question. The lower median leaves out a minority of sick nodes. */
+  /** Called before each question. The lower median leaves out a minority of sick nodes. A single other node may be sick itself. */
   adapt(): void {
     const times = Array.from(this.#leases.values(), ({ roundTripMs }) => roundTripMs).toSorted((a, b) => a - b);
-    const medianMs = times[(times.length - 1) >> 1] ?? 0;
+    const medianMs = times.length < 2 ? 0 : (times[(times.length - 1) >> 1] ?? 0);
     this.#slowdown = Math.max(1, Math.min(slowdownMax, medianMs / quickMs), this.#slowdown * slowdownDecay);
   }
 
@@ -103,5 +103,5 @@ const questionsMax = 7;
 /** The usual limits suit round trips up to this time. */
 const quickMs = 150;
 const slowdownMax = 10;
-/** Halves it in about seven seconds. */
+/** For each question. Halves it in seven seconds, unless the node rests. */
 const slowdownDecay = 0.98;

@@ -1,6 +1,7 @@
 import { call, defineService } from '../../../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
 import { Pending } from '../../../../core/pending.js';
+import { AdaptiveTimeout } from '../../../../core/time/adaptive-timeout.js';
 import { sleep, within } from '../../../../core/time/waiting.js';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
 import type { Sinks } from '../../../../state/sinks/api.js';
@@ -74,8 +75,8 @@ export class ValueBackups {
   /** The nodes that may hold something, by their names with epochs. Old updates must not stay there: they would bring removed devices back. */
   readonly #asked = new Map<string, string>();
   #round = 0;
-  /** The longest of the recent waits for a backup. A new backup must get all values, which only adds load if the whole cluster is slow. */
-  #slowestMs = 0;
+  /** A new backup must get all values, which only adds load if the whole cluster is slow. */
+  readonly #timeout: AdaptiveTimeout;
   #isRetryPlanned = false;
   /** The devices that the backups hold. */
   readonly #sent = new Set<string>();
@@ -89,6 +90,7 @@ export class ValueBackups {
   constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredUpdates) {
     const { rpc, durablePublisher, degraded } = ways;
     this.#context = context;
+    this.#timeout = new AdaptiveTimeout(context.clock, answerMs);
     this.#rpc = rpc;
     this.#durablePublisher = durablePublisher;
     this.#degraded = degraded;
@@ -179,9 +181,10 @@ export class ValueBackups {
   /** A failed round disconnects the devices whose reports wait for it, so a stall of the only other node must not fail it. */
   async #send(changed: ReadonlySet<string>): Promise<boolean> {
     const { clock } = this.#context;
-    const untilMs = clock.now() + patienceMs;
+    const beganMs = clock.now();
+    const untilMs = beganMs + patienceMs;
     const hasOthers = this.#listOthers().length > 0;
-    const firstMs = hasOthers ? Math.max(answerMs, 4 * this.#slowestMs) : patienceMs;
+    const firstMs = hasOthers ? this.#timeout.at(beganMs) : patienceMs;
     for (let timeoutMs = firstMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
       // A node that the others have left meanwhile may be partitioned.
@@ -271,7 +274,7 @@ export class ValueBackups {
         const updates = this.#collect(names.slice((at - 1) * devicesPerBatch, at * devicesPerBatch));
         const sentMs = clock.now();
         await this.#call(request, updates, isWhole && at === calls);
-        this.#slowestMs = Math.max(clock.now() - sentMs, 0.98 * this.#slowestMs);
+        this.#timeout.answered(sentMs);
       }
       if (!skipsSync) this.#avoidedUntil.delete(node);
       return true;
