@@ -156,7 +156,7 @@ export class LinkWorld {
     const logger = { ...silentLogger, warn };
     const node = makeNode({ name, epoch, address, clock, connections, options, logger, unread: this.unread });
     await this.simulator.settle(
-      connections.listen(address, (connection) => node.links.accept(connection)),
+      node.connections.listen(address, (connection) => node.links.accept(connection)),
       1000,
     );
     this.nodes.push(node);
