@@ -73,8 +73,8 @@ export class RunningRule {
   readonly #alarmEnds: AlarmEnds;
   #judge: JudgeEvent = () => false;
   #unlisted: Promise<unknown> | undefined;
-  /** Acknowledged events of a rule without state whose outputs are not kept yet. */
-  #keepingCount = 0;
+  /** Acknowledged events of a rule without state whose outputs are not kept yet. Only those of this version count. */
+  #keeping = { count: 0 };
   /** The same events, only for the rule of a tenant. */
   readonly #openEvents: OpenEvents | undefined;
   #run: RunActions = () => undefined;
@@ -188,6 +188,7 @@ export class RunningRule {
   /** A new version may lack the step that is stuck or fails. */
   #forgetTroubles(): void {
     this.#openSteps.clear();
+    this.#keeping = { count: 0 };
     this.#openEvents?.forgetAges();
     this.monitor.forgetFailures();
     this.monitor.note = undefined;
@@ -480,7 +481,7 @@ export class RunningRule {
     }
     const isBusy = this.#running.size >= concurrencyMax;
     const fillMax = findFillMax(headers);
-    if (!isBusy && this.#keepingCount < queueMax * fillMax && this.#openEvents?.isFull(fillMax) !== true) return;
+    if (!isBusy && this.#keeping.count < queueMax * fillMax && this.#openEvents?.isFull(fillMax) !== true) return;
     // A queue that refuses must hold the devices back, and no backlog may hide that.
     const details = { isBackpressure: !isBusy || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
@@ -490,13 +491,14 @@ export class RunningRule {
   async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
-    this.#keepingCount += 1;
+    const keeping = this.#keeping;
+    keeping.count += 1;
     const close = this.#openEvents?.add(findFillMax(event.headers));
     // Steps that pause have not sent all yet.
     const hasPaused = this.#gate?.scheduler.isPausing === true;
     if (hasPaused) await wait;
     const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
-    this.#keepingCount -= 1;
+    keeping.count -= 1;
     close?.();
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
 import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import { must } from '../../../src/core/assert.js';
 import { Pending } from '../../../src/core/pending.js';
+import { busRootOf } from '../../../src/core/tenant-names.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
 import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
@@ -10,6 +12,7 @@ import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { checkHealth } from '../../../src/state/resources/operations.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { TenantSite } from './tenant-site.js';
 
@@ -38,6 +41,22 @@ describe('a tenant whose rules have stuck outputs', () => {
     for (const n of numbers(count)) client.send({ ...message(topic, String(n), 1), messageId: n + 1 });
     return () => client.take().filter((text) => text.startsWith('puback')).length;
   }
+
+  it('goes on with a corrected rule, although the version before has reached its limit', async () => {
+    await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+    const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
+    for (let left = 50; left > 0; left -= 1) {
+      for (const n of numbers(100)) void sinks.keep(`${busRootOf('acme')}/mqtt/in`, n);
+      await site.plant.pass(100);
+    }
+    await site.plant.pass(25_000);
+    assert.equal(quota.keepingCount, 4096);
+    await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
+    await site.plant.pass(1000);
+    const countAcks = await send('in', 10);
+    await site.plant.pass(1000);
+    assert.equal(countAcks(), 10);
+  });
 
   describe('and many of them', () => {
     /** Stands for the outputs of many other rules. */
