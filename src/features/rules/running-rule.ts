@@ -190,6 +190,7 @@ export class RunningRule {
     this.#openSteps.clear();
     this.#keeping = { count: 0 };
     this.#openEvents?.forgetAges();
+    this.#waiting?.keyed.state.outbox.overtakeStuck();
     this.monitor.forgetFailures();
     this.monitor.note = undefined;
   }

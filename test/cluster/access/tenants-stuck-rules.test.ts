@@ -58,6 +58,30 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.equal(countAcks(), 10);
   });
 
+  it('gives its waiting events to a corrected rule, while the requests of the version before still hang', async () => {
+    const toHttp = (host: string): string => toRule('r', `from: /mqtt/in, http: { url: 'http://${host}.test/' }`);
+    await start("{ kind: tenant, name: acme, allowedOrigins: ['http://old.test', 'http://new.test'] }", toHttp('old'));
+    const [hanging, counts] = [new Pending(), { old: 0, new: 0 }];
+    mock.method(actionServicesOf(site.node), 'fetch', async ({ url }: { url: string }) => {
+      counts[url.includes('old') ? 'old' : 'new'] += 1;
+      if (url.includes('old')) await hanging.promise;
+      return { status: 200, body: '' };
+    });
+    for (let left = 10; left > 0; left -= 1) {
+      await send('in', 60);
+      await site.plant.pass(100);
+    }
+    await site.plant.pass(11_000);
+    const waitingBytes = quota.outputs.bytes;
+    await site.plant.apply(toHttp('new'));
+    await site.plant.pass(2000);
+    assert.deepEqual(counts, { old: 256, new: 600 - 256 });
+    assert.ok(quota.outputs.bytes < waitingBytes / 2);
+    hanging.resolve();
+    await site.plant.pass(2000);
+    assert.equal(quota.outputs.bytes, 0);
+  });
+
   describe('and many of them', () => {
     /** Stands for the outputs of many other rules. */
     const others = 20_000;

@@ -10,6 +10,7 @@ import type { LoadQueue } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
+import { stuckAfterMs } from '../quota/stuck-work.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import { type DelayedOutput, DelayedOutputs } from './delayed-outputs.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
@@ -65,7 +66,10 @@ export class Outbox {
   #decodedBytes = 0;
   /** The heap of the outputs whose actions run. */
   #begunBytes = 0;
-  #runningCount = 0;
+  /** The running actions that count for `concurrencyMax`. */
+  #running = { count: 0 };
+  /** The keys of which an output has begun since `overtakeStuck`. */
+  #overtaking: Set<string> | undefined;
   #finished: PendingOutput[] = [];
   #older: PendingOutput[] = [];
   #isStopped = false;
@@ -129,6 +133,14 @@ export class Outbox {
       this.#queue.push(output);
     }
     this.#runNext();
+  }
+
+  /** If outputs have waited for long, they and their records wait no more for the actions that run now. This gives up their order. */
+  overtakeStuck(): void {
+    if (this.#deps.clock.now() - (this.#queue.peek()?.sinceMs ?? Infinity) < stuckAfterMs) return;
+    this.#running = { count: 0 };
+    this.#overtaking = new Set();
+    this.#runLater();
   }
 
   /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
@@ -210,7 +222,7 @@ export class Outbox {
     const { quota, outputScheduler, isHeld } = this.#deps;
     if (isHeld?.() === true || quota?.suspension.isOn === true) return true;
     if (outputScheduler !== undefined) return outputScheduler.isPausing;
-    return quota !== undefined && (quota.budget.isLowFor('work') || (this.#runningCount > 0 && quota.hasBusySteps));
+    return quota !== undefined && (quota.budget.isLowFor('work') || (this.#running.count > 0 && quota.hasBusySteps));
   }
 
   #runNext(): void {
@@ -220,7 +232,7 @@ export class Outbox {
   /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */
   readonly #runSome = (bytesMax: number): number => {
     let bytes = 0;
-    while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
+    while (this.#running.count < this.#deps.concurrencyMax && !this.#isStopped) {
       if (this.#begunBytes > begunFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
       if (pending === undefined) break;
@@ -234,6 +246,7 @@ export class Outbox {
       }
       this.#queue.shift();
       if (pending.slot.phase === 'released') continue;
+      if (this.#overtaking?.has(pending.key) === false) this.#overtake(pending, this.#overtaking);
       this.#deps.outputScheduler?.beginEvent();
       const outputs = this.#deps.createOutputs?.();
       const output = this.#takeOutput(pending);
@@ -243,6 +256,12 @@ export class Outbox {
     }
     return bytes;
   };
+
+  #overtake(pending: PendingOutput, keys: Set<string>): void {
+    keys.add(pending.key);
+    pending.isFirst = true;
+    for (const earlier of pending.slot.pending) if (earlier.next === pending) earlier.next = undefined;
+  }
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;
@@ -255,11 +274,12 @@ export class Outbox {
   }
 
   async #await(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
-    this.#runningCount += 1;
+    const counted = this.#running;
+    counted.count += 1;
     this.#begunBytes += pending.decodedBytes;
     await running;
     this.#begunBytes -= pending.decodedBytes;
-    this.#runningCount -= 1;
+    counted.count -= 1;
     this.#finishWhenKept(pending, outputs);
     this.#runNext();
   }
@@ -281,8 +301,8 @@ export class Outbox {
       this.#count(-pending.bytes);
       this.#finished.push(pending);
     }
-    if (pending === undefined) slot.lastOutputs.delete(key);
-    else pending.isFirst = true;
+    if (pending !== undefined) pending.isFirst = true;
+    else if (slot.lastOutputs.get(key) === this.#finished.at(-1)) slot.lastOutputs.delete(key);
     this.#deps.finished();
   }
 }
