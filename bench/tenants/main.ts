@@ -193,14 +193,18 @@ async function measureStuck(
   delays.enable();
   const rows = [];
   for (const isRepaired of [false, true]) {
+    const quiet = start('probe', at);
+    // Starting a process blocks this one, which is no work of the tenant.
+    await pause(50);
+    delays.reset();
+    await once(quiet, 'message');
+    const measured = once(quiet, 'message');
     if (isRepaired) server.send('answer');
     if (isRepaired && target === 'a full stream') await apply(10_000_000);
-    const quiet = start('probe', at);
-    await once(quiet, 'message');
-    const [p99Ms] = await once(quiet, 'message');
+    const [p99Ms] = await measured;
+    if (isRepaired) await pause(2 * phaseMs);
     const name = `${ruleCount} rules ${isRepaired ? 'after' : 'with'} ${target}`;
     rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), turnMs: Number((delays.max / 1e6).toFixed(1)) });
-    delays.reset();
   }
   delays.disable();
   loud.kill();
