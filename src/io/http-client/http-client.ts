@@ -4,10 +4,12 @@ import { promisify } from 'node:util';
 import { brotliDecompress, inflateRaw, unzip } from 'node:zlib';
 import type { Address } from '../../core/address.js';
 import { ClusterError, readField } from '../../core/errors.js';
+import type { TurnBudget } from '../../core/time/turn-budget.js';
 import type { ConnectTls } from '../tls/tls-options.js';
 import { decodeAnswer } from './answer-text.js';
 import { findProxy, type HttpProxy } from './find-proxy.js';
 import { ProxyRoute } from './proxy-route.js';
+import { throttleAnswer } from './throttle-answer.js';
 
 /** One request. With `tls` it is HTTPS. */
 export interface HttpRequest extends Address {
@@ -20,6 +22,8 @@ export interface HttpRequest extends Address {
   readonly proxy?: HttpProxy | false | undefined;
   /** Ends the request and its connection. Give the deadline here, unless `close` is called at the deadline. */
   readonly signal?: AbortSignal | undefined;
+  /** Limits the answers that are read in one turn of the event loop. */
+  readonly answers?: TurnBudget | undefined;
 }
 
 /** One answer. */
@@ -93,7 +97,13 @@ export class HttpClient {
   }
 
   #send(request: HttpRequest, agent: http.Agent | false): Promise<http.IncomingMessage> {
-    const { body, tls, proxy = findProxy(request, tls !== undefined, process.env) ?? false, ...head } = request;
+    const {
+      body,
+      tls,
+      answers,
+      proxy = findProxy(request, tls !== undefined, process.env) ?? false,
+      ...head
+    } = request;
     // Node.js gives no length to the body of a DELETE.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
@@ -104,6 +114,7 @@ export class HttpClient {
         proxy === false
           ? (tls === undefined ? http : https).request(options)
           : this.#routeOf(proxy).request({ ...head, ...tls }, tls !== undefined, length);
+      if (answers !== undefined) sent.once('socket', (socket) => throttleAnswer(socket, answers));
       sent.on('response', (response) => {
         isAnswered = true;
         resolve(response);

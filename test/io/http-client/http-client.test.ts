@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type RequestListener, type Server } from 'node:http';
+import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
+import { TurnBudget } from '../../../src/core/time/turn-budget.js';
 import { HttpClient, type HttpRequest, urlToRequest } from '../../../src/io/http-client/http-client.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 describe('the HTTP client', () => {
   const client = new HttpClient({ answerBytesMax: 1000 });
@@ -29,6 +31,33 @@ describe('the HTTP client', () => {
     const answer = await client.request({ ...request, method: 'DELETE', body: 'ü' });
     assert.equal(answer.text, '/a%20b?c=%C3%A4,*/*,node,127.0.0.1,x,ü');
   });
+
+  for (const connection of ['keep-alive', 'close']) {
+    it(`reads a few of many long answers in each turn, with the header ${connection}`, async () => {
+      const [count, long, clock] = [40, 'x'.repeat(200_000), new NodeClock()];
+      const held: ServerResponse[] = [];
+      const request = await serve((_, response) => {
+        if (held.push(response) < count) return;
+        for (const one of held.splice(0)) one.writeHead(200, { connection }).end(long);
+      });
+      const [own, answers] = [new HttpClient({ answerBytesMax: long.length }), new TurnBudget(clock, 2)];
+      let [turn, isDone] = [0, false];
+      const countTurn = (): void => void (isDone || ((turn += 1), setImmediate(countTurn)));
+      countTurn();
+      try {
+        // The second round uses the same connections.
+        for (let left = 2; left > 0; left -= 1) {
+          const sendOne = async () => ({ length: (await own.request({ ...request, answers })).text.length, turn });
+          const ends = await Promise.all(Array.from({ length: count }, sendOne));
+          assert.ok(ends.every(({ length }) => length === long.length));
+          assert.ok(new Set(ends.map((end) => end.turn)).size >= count / 4);
+        }
+      } finally {
+        isDone = true;
+        own.close();
+      }
+    });
+  }
 
   it('follows no redirect', async () => {
     const request = await serve((_, response) => response.writeHead(307, { location: '/other' }).end());

@@ -5,6 +5,7 @@ import type { CancelToken } from '../../../core/cancel.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { TurnBudget } from '../../../core/time/turn-budget.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import type { InvokeOptions } from '../../../cluster/rpc/api.js';
 import type { HttpAnswer, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';
@@ -22,6 +23,9 @@ import { shared as sharedFeature } from '../../shared/feature.js';
 /** What the actions of all rules of a node share. */
 export const actionServicesOf = perNode('actions of rules', (host) => new ActionServices(host));
 
+/** Reading the answer of a server takes up to 0.4 ms. */
+const answersPerTurn = 32;
+
 function findSecretsFolder(): string {
   const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
   return given === '' ? '/run/secrets/rules' : given;
@@ -32,10 +36,12 @@ class ActionServices implements RuleServices {
   readonly #node: FeatureHost;
   readonly #watchers = new Listeners<StepReport>();
   readonly #streams = new Map<string, Promise<EventStream>>();
+  readonly #answers: TurnBudget;
   #ids = 0;
 
   constructor(node: FeatureHost) {
     this.#node = node;
+    this.#answers = new TurnBudget(node.parts.clock, answersPerTurn);
   }
 
   watchSteps(watcher: (report: StepReport) => void): Unlisten {
@@ -86,7 +92,7 @@ class ActionServices implements RuleServices {
   }
 
   fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer> {
-    return this.#within(request.timeoutMs, cancel, (signal) => sendHttp(request, signal));
+    return this.#within(request.timeoutMs, cancel, (signal) => sendHttp(request, signal, this.#answers));
   }
 
   sendMail(mail: Mail, cancel: CancelToken): Promise<void> {

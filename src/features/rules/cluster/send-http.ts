@@ -1,5 +1,6 @@
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { parseJson } from '../../../core/parse-json.js';
+import type { TurnBudget } from '../../../core/time/turn-budget.js';
 import { isTextAnswer } from '../../../io/http-client/answer-text.js';
 import { type HttpAnswer as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';
@@ -11,9 +12,10 @@ const client = new HttpClient({ answerBytesMax: 1_048_576 });
 export async function sendHttp(
   { method, url, headers, body, tls }: HttpRequest,
   signal: AbortSignal,
+  answers?: TurnBudget,
 ): Promise<HttpAnswer> {
   try {
-    const answer = await client.request({ ...urlToRequest(url, headers, tls), method, body, signal });
+    const answer = await client.request({ ...urlToRequest(url, headers, tls), method, body, signal, answers });
     const { status, bytes, contentType, retryAfter } = answer;
     const pause = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
     // The body of a failure goes into an error, and secrets can be hidden only in a text.
