@@ -245,17 +245,20 @@ export class Outbox {
         bytes += pending.output.length;
       }
       this.#queue.shift();
-      if (pending.slot.phase === 'released') continue;
-      if (this.#overtaking?.has(pending.key) === false) this.#overtake(pending, this.#overtaking);
-      this.#deps.outputScheduler?.beginEvent();
-      const outputs = this.#deps.createOutputs?.();
-      const output = this.#takeOutput(pending);
-      const running = this.#deps.run(outputs?.attach(output) ?? output);
-      if (running === undefined) this.#finishWhenKept(pending, outputs);
-      else void this.#await(pending, running, outputs);
+      if (pending.slot.phase !== 'released') this.#begin(pending);
     }
     return bytes;
   };
+
+  #begin(pending: PendingOutput): void {
+    if (this.#overtaking?.has(pending.key) === false) this.#overtake(pending, this.#overtaking);
+    this.#deps.outputScheduler?.beginEvent();
+    const outputs = this.#deps.createOutputs?.();
+    const output = this.#takeOutput(pending);
+    const running = this.#deps.run(outputs?.attach(output) ?? output);
+    if (running === undefined) this.#finishWhenKept(pending, outputs);
+    else void this.#await(pending, running, outputs);
+  }
 
   #overtake(pending: PendingOutput, keys: Set<string>): void {
     keys.add(pending.key);
