@@ -73,9 +73,12 @@ export class RunningRule {
   readonly #alarmEnds: AlarmEnds;
   #judge: JudgeEvent = () => false;
   #unlisted: Promise<unknown> | undefined;
-  /** Acknowledged events of a rule without state whose outputs are not kept yet. Only those of this version count. */
-  #keeping = { count: 0 };
-  /** The same events, only for the rule of a tenant. */
+  /**
+   * The events of this version whose actions run, and the acknowledged ones of a rule without state whose outputs are not kept yet. Those of an earlier
+   * version may be stuck for good.
+   */
+  #counts = { running: 0, keeping: 0 };
+  /** Only for the rule of a tenant. */
   readonly #openEvents: OpenEvents | undefined;
   #run: RunActions = () => undefined;
   /** Once it is made it stays through all versions, because it may hold events. These run the last version without state. */
@@ -92,7 +95,7 @@ export class RunningRule {
   /** By a person, or by the suspension of its tenant. */
   #isPaused = false;
   #isPausedByPerson = false;
-  readonly #isFull = (): boolean => this.keyed === undefined && this.#running.size >= this.#options.concurrencyMax;
+  readonly #isFull = (): boolean => this.keyed === undefined && this.#counts.running >= this.#options.concurrencyMax;
   readonly #current = () => ({ keyed: this.keyed, removed: this.#removed });
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
@@ -188,9 +191,9 @@ export class RunningRule {
   /** A new version may lack the step that is stuck or fails. */
   #forgetTroubles(): void {
     this.#openSteps.clear();
-    this.#keeping = { count: 0 };
+    this.#counts = { running: 0, keeping: 0 };
     this.#openEvents?.forgetAges();
-    this.#waiting?.keyed.state.outbox.overtakeStuck();
+    this.#waiting?.keyed.state.outbox.overtakeBegun();
     this.monitor.forgetFailures();
     this.monitor.note = undefined;
   }
@@ -480,9 +483,9 @@ export class RunningRule {
     if (oldest?.isFull === false && this.#deps.clock.now() - oldest.sinceMs >= stuckAfterMs) {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
-    const isBusy = this.#running.size >= concurrencyMax;
+    const isBusy = this.#counts.running >= concurrencyMax;
     const fillMax = findFillMax(headers);
-    if (!isBusy && this.#keeping.count < queueMax * fillMax && this.#openEvents?.isFull(fillMax) !== true) return;
+    if (!isBusy && this.#counts.keeping < queueMax * fillMax && this.#openEvents?.isFull(fillMax) !== true) return;
     // A queue that refuses must hold the devices back, and no backlog may hide that.
     const details = { isBackpressure: !isBusy || oldest?.isFull === true };
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
@@ -492,20 +495,20 @@ export class RunningRule {
   async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
-    const keeping = this.#keeping;
-    keeping.count += 1;
+    const counts = this.#counts;
+    counts.keeping += 1;
     const close = this.#openEvents?.add(findFillMax(event.headers));
     // Steps that pause have not sent all yet.
     const hasPaused = this.#gate?.scheduler.isPausing === true;
     if (hasPaused) await wait;
     const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
-    keeping.count -= 1;
+    counts.keeping -= 1;
     close?.();
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
 
   #createBacklog(quota: TenantQuota): Backlog<BusEvent> {
-    const isBusy = (): boolean => this.#running.size >= (quota.hasBusySteps ? 1 : this.#options.concurrencyMax);
+    const isBusy = (): boolean => this.#counts.running >= (quota.hasBusySteps ? 1 : this.#options.concurrencyMax);
     // The outputs of a rule with state wait in its outbox.
     const mayRun = (): boolean => !quota.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
     const { monitor } = this;
@@ -604,8 +607,11 @@ export class RunningRule {
 
   /** The bus waits for it too, which limits their number. */
   #track(wait: Promise<void>): Promise<void> {
+    const counts = this.#counts;
+    counts.running += 1;
     this.#running.add(wait);
     return wait.finally(() => {
+      counts.running -= 1;
       this.#running.delete(wait);
       this.#gate?.wake();
     });

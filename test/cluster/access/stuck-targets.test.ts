@@ -199,6 +199,21 @@ describe('the requests of the rules of a tenant to a server that hangs', () => {
     assert.deepEqual(new Set((await ends).map(({ status }) => status)), new Set(['fulfilled']));
   });
 
+  it('of a new version with a short timeout wait for the places of the version before', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const [requests, cancel] = [new TenantRequests(clock), new CancelSource()];
+    const run = (count: number, timeoutMs: number, send: () => Promise<unknown>) =>
+      Promise.allSettled(numbers(count).map(() => requests.run('acme', { origin: 'one', timeoutMs, cancel }, send)));
+    void run(serverRequestsMax, 60_000, async () => {
+      await sleep(clock, 60_000);
+      throw new ClusterError('deadline-exceeded', 'no answer');
+    });
+    await clock.runAsync(2000);
+    const ends = run(100, 5000, () => sleep(clock, 10));
+    await clock.runAsync(60_000);
+    assert.deepEqual(new Set((await ends).map(({ status }) => status)), new Set(['fulfilled']));
+  });
+
   it('are few with many rules', async () => {
     const { clock, run } = start();
     const send = mock.fn(() => new Pending().promise);

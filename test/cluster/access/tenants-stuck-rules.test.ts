@@ -71,12 +71,21 @@ describe('a tenant whose rules have stuck outputs', () => {
       await send('in', 60);
       await site.plant.pass(100);
     }
-    await site.plant.pass(11_000);
+    await site.plant.pass(1000);
     const waitingBytes = quota.outputs.bytes;
     await site.plant.apply(toHttp('new'));
     await site.plant.pass(2000);
     assert.deepEqual(counts, { old: 256, new: 600 - 256 });
     assert.ok(quota.outputs.bytes < waitingBytes / 2);
+
+    await site.plant.apply(toHttp('old'));
+    await send('in', 300);
+    await site.plant.pass(2000);
+    await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
+    await site.plant.pass(1000);
+    const countAcks = await send('in', 10);
+    await site.plant.pass(1000);
+    assert.equal(countAcks(), 10);
     hanging.resolve();
     await site.plant.pass(2000);
     assert.equal(quota.outputs.bytes, 0);

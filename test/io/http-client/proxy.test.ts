@@ -5,10 +5,14 @@ import https from 'node:https';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { mock } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { secrecyAt } from '../../../src/config/secret-paths.js';
+import { TurnBudget } from '../../../src/core/time/turn-budget.js';
 import { bridgeResource } from '../../../src/features/bridges/options.js';
 import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.js';
 import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { EndRig, readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
 
 describe('the choice of a proxy', () => {
@@ -116,6 +120,23 @@ describe('a request through a proxy', () => {
     for (const host of ['a.test', '127.0.0.2']) {
       await assert.rejects(get(`https://${host}/`), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
     }
+  });
+
+  it('gives answers that have waited for their turn, with HTTPS, in a tunnel and from the proxy', async () => {
+    const { port, get } = await start();
+    const answers = new TurnBudget(new NodeClock(), 1);
+    const take = mock.method(answers, 'take', () => false);
+    answers.runLater = (_cost, work) => setImmediate().then(work);
+    const secure = `https://127.0.0.1:${port}/x`;
+    const texts: string[] = [];
+    for (const [target, more] of [
+      [secure, { proxy: false }],
+      [secure, {}],
+      ['http://a.test/', {}],
+    ] as const) {
+      for (let left = 2; left > 0; left -= 1) texts.push((await get(target, { ...more, answers })).text);
+    }
+    assert.deepEqual([texts.join(''), take.mock.callCount()], ['123423', 6]);
   });
 
   it('says that the proxy has refused, and ends with its signal while the proxy is silent', async () => {

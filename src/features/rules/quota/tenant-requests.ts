@@ -27,6 +27,8 @@ interface Requests {
   openCount: number;
   /** Its last answer, or else the first request. */
   silentSinceMs: number;
+  /** The longest of the requests of a rule. */
+  timeoutMs: number;
   /** Each gives its request a place. */
   readonly waiting: Set<() => void>;
 }
@@ -58,6 +60,8 @@ export class TenantRequests {
     const rule = server.rules.get(cancel) ?? this.#createRequests();
     this.#servers.set(key, server);
     server.rules.set(cancel, rule);
+    // A new version of the rule may have a shorter one, and must outlast the requests of the old one.
+    rule.timeoutMs = Math.max(rule.timeoutMs, request.timeoutMs);
     if (server.openCount < serverRequestsMax || rule.openCount < ruleRequestsMin) countOpen(server, rule, 1);
     else await this.#waitForPlace(server, rule, request);
     let isAnswered = true;
@@ -95,11 +99,12 @@ export class TenantRequests {
   }
 
   #createRequests(): Requests {
-    return { openCount: 0, silentSinceMs: this.#clock.now(), waiting: new Set() };
+    return { openCount: 0, silentSinceMs: this.#clock.now(), timeoutMs: 0, waiting: new Set() };
   }
 
   /** An answer to another request begins the timeout again, because our own queue must not fail the requests to a server that works. */
-  async #waitForPlace(server: Server, rule: Requests, { origin, timeoutMs, cancel }: LimitedRequest): Promise<void> {
+  async #waitForPlace(server: Server, rule: Requests, { origin, cancel }: LimitedRequest): Promise<void> {
+    const { timeoutMs } = rule;
     const clock = this.#clock;
     let wake: (() => void) | undefined;
     const leave = (): void => {

@@ -10,7 +10,6 @@ import type { LoadQueue } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { stuckAfterMs } from '../quota/stuck-work.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import { type DelayedOutput, DelayedOutputs } from './delayed-outputs.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
@@ -68,8 +67,6 @@ export class Outbox {
   #begunBytes = 0;
   /** The running actions that count for `concurrencyMax`. */
   #running = { count: 0 };
-  /** The keys of which an output has begun since `overtakeStuck`. */
-  #overtaking: Set<string> | undefined;
   #finished: PendingOutput[] = [];
   #older: PendingOutput[] = [];
   #isStopped = false;
@@ -135,12 +132,12 @@ export class Outbox {
     this.#runNext();
   }
 
-  /** If outputs have waited for long, they and their records wait no more for the actions that run now. This gives up their order. */
-  overtakeStuck(): void {
-    if (this.#deps.clock.now() - (this.#queue.peek()?.sinceMs ?? Infinity) < stuckAfterMs) return;
+  /** For a new version of a rule without state: further outputs do not wait for those that have begun, which may be stuck. */
+  overtakeBegun(): void {
+    // One at a time is a promise of order.
+    if (this.#deps.concurrencyMax === 1) return;
     this.#running = { count: 0 };
-    this.#overtaking = new Set();
-    this.#runLater();
+    if (this.#queue.size > 0) this.#runLater();
   }
 
   /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
@@ -245,26 +242,16 @@ export class Outbox {
         bytes += pending.output.length;
       }
       this.#queue.shift();
-      if (pending.slot.phase !== 'released') this.#begin(pending);
+      if (pending.slot.phase === 'released') continue;
+      this.#deps.outputScheduler?.beginEvent();
+      const outputs = this.#deps.createOutputs?.();
+      const output = this.#takeOutput(pending);
+      const running = this.#deps.run(outputs?.attach(output) ?? output);
+      if (running === undefined) this.#finishWhenKept(pending, outputs);
+      else void this.#await(pending, running, outputs);
     }
     return bytes;
   };
-
-  #begin(pending: PendingOutput): void {
-    if (this.#overtaking?.has(pending.key) === false) this.#overtake(pending, this.#overtaking);
-    this.#deps.outputScheduler?.beginEvent();
-    const outputs = this.#deps.createOutputs?.();
-    const output = this.#takeOutput(pending);
-    const running = this.#deps.run(outputs?.attach(output) ?? output);
-    if (running === undefined) this.#finishWhenKept(pending, outputs);
-    else void this.#await(pending, running, outputs);
-  }
-
-  #overtake(pending: PendingOutput, keys: Set<string>): void {
-    keys.add(pending.key);
-    pending.isFirst = true;
-    for (const earlier of pending.slot.pending) if (earlier.next === pending) earlier.next = undefined;
-  }
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;
@@ -304,8 +291,8 @@ export class Outbox {
       this.#count(-pending.bytes);
       this.#finished.push(pending);
     }
-    if (pending !== undefined) pending.isFirst = true;
-    else if (slot.lastOutputs.get(key) === this.#finished.at(-1)) slot.lastOutputs.delete(key);
+    if (pending === undefined) slot.lastOutputs.delete(key);
+    else pending.isFirst = true;
     this.#deps.finished();
   }
 }
