@@ -192,9 +192,11 @@ export class PlacementMachine {
   }
 
   #adaptLimits(): void {
+    const before = this.#replicaLeases.slowdown;
     this.#replicaLeases.adapt();
     const { slowdown } = this.#replicaLeases;
-    const limits = slowdown === 1 ? placementLimits : toSlowLimits(slowdown);
+    if (slowdown === before) return;
+    const limits = toSlowLimits(slowdown);
     for (const { context } of this.roles.values()) context.limits = limits;
   }
 
