@@ -39,9 +39,8 @@ export class Beat {
   readonly #clock: Clock;
   readonly #runs = new Set<() => void>();
   #isOn = false;
-  #intervalMs = beatMs;
   /** A moving average of the busy time from a beat to the first outcome of its batch. The first, because other events may have a sink that is stuck. */
-  #storingMs = 0;
+  #busyMs = 0;
   #open = new OpenEvents(-Infinity);
   #earlier = this.#open;
   #countInTurn = 0;
@@ -93,9 +92,11 @@ export class Beat {
   /** By the wall clock, so that the batches of all nodes reach a leader together and share its sync. */
   #plan(): void {
     const clock = this.#clock;
+    let intervalMs = beatMs;
+    while (2 * intervalMs <= Math.min(this.#busyMs, beatMsMax)) intervalMs *= 2;
     this.#isOn = true;
     // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
-    setSharedTimer(clock, after(clock.now(), this.#intervalMs - (clock.wallMs() % this.#intervalMs)), () => {
+    setSharedTimer(clock, after(clock.now(), intervalMs - (clock.wallMs() % intervalMs)), () => {
       this.#isOn = false;
       if (this.#turnCount > 1) this.#plan();
       this.#turnCount = 0;
@@ -116,9 +117,7 @@ export class Beat {
     const beforeMs = clock.busyMs?.() ?? 0;
     this.#open.onFirstEnd = () => {
       // One batch that has waited for a failover must not slow down many later ones.
-      this.#storingMs += (Math.min((clock.busyMs?.() ?? 0) - beforeMs, 2 * beatMsMax) - this.#storingMs) / 4;
-      this.#intervalMs = beatMs;
-      while (2 * this.#intervalMs <= Math.min(this.#storingMs, beatMsMax)) this.#intervalMs *= 2;
+      this.#busyMs += (Math.min((clock.busyMs?.() ?? 0) - beforeMs, 2 * beatMsMax) - this.#busyMs) / 4;
     };
     this.#beginPeriod(clock.now());
   }
