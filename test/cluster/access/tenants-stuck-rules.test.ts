@@ -222,7 +222,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       const answer = new Pending();
       mock.method(actionServicesOf(site.node), 'fetch', () => answer.promise.then(() => ({ status: 200, body: '' })));
       await send('in', 10);
-      await expectCause(/http:\/\/hook\.test at-risk: The server has answered none/, () => answer.resolve());
+      await expectCause(/http:\/\/hook\.test at-risk: A rule has had no answer/, () => answer.resolve());
     });
 
     it('if its clients are held back', async () => {

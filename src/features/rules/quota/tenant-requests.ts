@@ -27,7 +27,7 @@ interface Requests {
   openCount: number;
   /** Its last answer, or else the first request. */
   silentSinceMs: number;
-  /** The longest of the requests of a rule. */
+  /** Only for a rule: the longest timeout of its requests. */
   timeoutMs: number;
   /** Each gives its request a place. */
   readonly waiting: Set<() => void>;
@@ -60,7 +60,7 @@ export class TenantRequests {
     const rule = server.rules.get(cancel) ?? this.#createRequests();
     this.#servers.set(key, server);
     server.rules.set(cancel, rule);
-    // A new version of the rule may have a shorter one, and must outlast the requests of the old one.
+    // A new version of the rule may have a shorter timeout, but must wait until the requests of the old version free their places.
     rule.timeoutMs = Math.max(rule.timeoutMs, request.timeoutMs);
     if (server.openCount < serverRequestsMax || rule.openCount < ruleRequestsMin) countOpen(server, rule, 1);
     else await this.#waitForPlace(server, rule, request);
@@ -93,7 +93,7 @@ export class TenantRequests {
         kind: 'at-risk',
         tenant,
         subject: `requests of tenant ${tenant} to ${origin}`,
-        message: `The server has answered none from at least one rule for ${stuckAfterMs / 1000} s or more, so that rule falls behind.`,
+        message: `A rule has had no answer from this server for ${stuckAfterMs / 1000} s or more, so it falls behind.`,
         remedy: 'Repair that server, or correct the rules.',
       }));
   }
