@@ -12,7 +12,6 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
-import { JsonProtocol } from './json-protocol.js';
 import { tenantProtocol } from './tenant-protocol.js';
 
 /**
@@ -32,10 +31,7 @@ export class GuardedProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
-      const protocol = this.#of(client);
-      const decoded = protocol.decode(message, client);
-      // The compiler has checked the results of the default protocol.
-      return protocol.decode === JsonProtocol.prototype.decode ? decoded : this.#check(decoded, client);
+      return this.#check(this.#of(client).decode(message, client), client);
     } catch (error) {
       return this.#threw('decode', error, client);
     }
