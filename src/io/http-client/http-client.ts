@@ -2,6 +2,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { promisify } from 'node:util';
 import { brotliDecompress, inflateRaw, unzip } from 'node:zlib';
+import { onAbort } from '../../core/abort-listener.js';
 import type { Address } from '../../core/address.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { TurnBudget } from '../../core/time/turn-budget.js';
@@ -101,6 +102,7 @@ export class HttpClient {
       body,
       tls,
       answers,
+      signal,
       proxy = findProxy(request, tls !== undefined, process.env) ?? false,
       ...head
     } = request;
@@ -108,12 +110,14 @@ export class HttpClient {
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
+      signal?.throwIfAborted();
       let isAnswered = false;
       const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
       const sent =
         proxy === false
           ? (tls === undefined ? http : https).request(options)
-          : this.#routeOf(proxy).request({ ...head, ...tls }, tls !== undefined, length);
+          : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, length);
+      if (signal !== undefined && proxy === false) destroyOnAbort(sent, signal);
       if (answers !== undefined) sent.once('socket', (socket) => throttleAnswer(socket, answers));
       sent.on('response', (response) => {
         isAnswered = true;
@@ -171,15 +175,34 @@ export function urlToRequest(
 /** Some servers refuse a request without these. */
 const usualHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
 
-async function readAll(response: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of response) {
-    size += chunk.length;
-    if (size > bytesMax) throw tooLarge(bytesMax);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+/**
+ * The option `signal` and `for await` both use `stream.finished`. On Node.js 24 that binds its callback to the async context, by an object in the old
+ * heap. It would keep the whole request alive until a full garbage collection.
+ */
+function destroyOnAbort(request: http.ClientRequest, signal: AbortSignal): void {
+  request.once(
+    'close',
+    onAbort(signal, (reason) => request.destroy(reason)),
+  );
+}
+
+/** See `destroyOnAbort` for why it does not iterate. */
+function readAll(response: http.IncomingMessage, bytesMax: number): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    const chunks: Uint8Array[] = [];
+    let size = 0;
+    const fail = (): void =>
+      reject(response.errored ?? new Error('the connection has closed before the end of the answer'));
+    if (response.destroyed) return fail();
+    response.on('data', (chunk: Uint8Array) => {
+      size += chunk.length;
+      if (size > bytesMax) response.destroy(tooLarge(bytesMax));
+      else chunks.push(chunk);
+    });
+    response.on('end', () => resolve(Buffer.concat(chunks)));
+    response.on('error', reject);
+    response.on('close', () => (response.readableEnded ? undefined : fail()));
+  });
 }
 
 async function decompress(bytes: Uint8Array, encoding: string, bytesMax: number): Promise<Uint8Array> {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { getEventListeners, once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import { TurnBudget } from '../../../src/core/time/turn-budget.js';
 import { HttpClient, type HttpRequest, urlToRequest } from '../../../src/io/http-client/http-client.js';
@@ -86,6 +87,23 @@ describe('the HTTP client', () => {
     const late = new AbortController();
     const request = await serve((_, response) => response.write('half', () => late.abort(new Error('late'))));
     await assert.rejects(client.request({ ...request, signal: late.signal }), { message: 'late' });
+  });
+
+  it('rejects an answer whose connection ends in the middle', async () => {
+    const request = await serve((got, response) => response.write('half', () => got.socket.destroy()));
+    await assert.rejects(client.request(request), { code: 'ECONNRESET' });
+  });
+
+  it('leaves no listener on its signal, and sends nothing with one that is aborted', async () => {
+    const stop = new AbortController();
+    let count = 0;
+    const request = { ...(await serve((_, response) => response.end(String((count += 1))))), signal: stop.signal };
+    await client.request(request);
+    await nextTurn();
+    assert.deepEqual(getEventListeners(stop.signal, 'abort'), []);
+    stop.abort(new Error('stopped'));
+    await assert.rejects(client.request(request), { message: 'stopped' });
+    assert.equal((await client.request({ ...request, signal: undefined })).text, '2');
   });
 
   for (const resends of [true, false]) {
