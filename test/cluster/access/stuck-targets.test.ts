@@ -14,6 +14,7 @@ import {
   TenantRequests,
 } from '../../../src/features/rules/quota/tenant-requests.js';
 import { findStuckTargets } from '../../../src/features/rules/step-retries.js';
+import { wait } from '../../../src/features/rules/steps/step-parts.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
@@ -120,6 +121,24 @@ describe('thousands of steps that wait for a full stream', () => {
     deps.cancel.cancel();
     await clock.runAsync(100);
     assert.deepEqual([endedCount, count.mock.callCount()], [3000, 0]);
+    assert.ok(turnMax <= 300, `${turnMax} steps in one turn`);
+  });
+});
+
+describe('thousands of steps that wait for a time', () => {
+  it('end with their rule over many turns', async () => {
+    const context = { clock: new Simulator({ seed: 1 }), cancel: new CancelSource() };
+    let [endedCount, inTurn, turnMax] = [0, 0, 0];
+    const run = async (): Promise<void> => {
+      await assert.rejects(wait(context, 60_000), { code: 'cancelled' });
+      if (inTurn === 0) context.clock.afterTurn(() => (inTurn = 0));
+      turnMax = Math.max(turnMax, (inTurn += 1));
+      endedCount += 1;
+    };
+    for (let left = 3000; left > 0; left -= 1) void run();
+    context.cancel.cancel();
+    await context.clock.runAsync(100);
+    assert.equal(endedCount, 3000);
     assert.ok(turnMax <= 300, `${turnMax} steps in one turn`);
   });
 });

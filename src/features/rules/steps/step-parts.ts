@@ -5,6 +5,7 @@ import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import { KeptOutputs } from '../kept-outputs.js';
 import { countHop } from '../rule-hops.js';
+import { awaitTurnToGiveUp } from '../quota/stuck-work.js';
 
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'handler-failed',
@@ -86,7 +87,9 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
 }
 
 /** Waits. Rejects with `cancelled` when the rule stops. */
-export async function wait({ clock, cancel }: RuleContext, waitMs: number): Promise<void> {
+export async function wait({ clock, cancel }: Pick<RuleContext, 'clock' | 'cancel'>, waitMs: number): Promise<void> {
   const isCancelled = await waitFor(clock, waitMs, (done) => cancel.listen(done));
-  if (isCancelled) throw new ClusterError('cancelled', 'the rule stopped while a step waited');
+  if (!isCancelled) return;
+  await awaitTurnToGiveUp(clock);
+  throw new ClusterError('cancelled', 'the rule stopped while a step waited');
 }
