@@ -9,6 +9,7 @@ import { Budget } from '../../../src/expression/budget.js';
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
 import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
 import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
+import { EventForwarder } from '../../../src/features/rules/state/event-forwarder.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { checkHealth } from '../../../src/state/resources/operations.js';
@@ -89,6 +90,18 @@ describe('a tenant whose rules have stuck outputs', () => {
     hanging.resolve();
     await site.plant.pass(2000);
     assert.equal(quota.outputs.bytes, 0);
+  });
+
+  it('refuses further events at its limit without a write, and takes them when it has capacity', async () => {
+    await start(toRule('r', 'from: /mqtt/in, steps: [{ delay: 1s }, { to: /out }]'));
+    quota.outputs.bytes += quota.outputs.bytesMax;
+    const forward = mock.method(EventForwarder.prototype, 'add');
+    const countAcks = await send('in', 10);
+    await site.plant.pass(1000);
+    assert.deepEqual([countAcks(), forward.mock.callCount()], [0, 0]);
+    quota.outputs.bytes -= quota.outputs.bytesMax;
+    await site.plant.pass(2000);
+    assert.equal(countAcks(), 10);
   });
 
   describe('and many of them', () => {

@@ -23,6 +23,8 @@ export class MemoryAccount {
   /** What was refused or forgotten for lack of capacity. */
   overCount: number = 0;
   readonly #quota: TenantQuota;
+  /** Made once for each limit, because its stack would be most of the work of a refusal. */
+  #refusal: { readonly bytesMax: number; readonly error: ClusterError } | undefined;
 
   constructor(quota: TenantQuota, part: MemoryPart) {
     this.#quota = quota;
@@ -44,8 +46,12 @@ export class MemoryAccount {
   /** Counts a refusal, and makes its error. */
   refuse(): ClusterError {
     this.overCount += 1;
-    const what = `${this.bytesMax} bytes for ${parts[this.part][1]}`;
-    return new ClusterError('overloaded', `the rules of the tenant have used their ${what}; see its ruleMax`);
+    const { bytesMax } = this;
+    if (this.#refusal?.bytesMax !== bytesMax) {
+      const text = `the rules of the tenant have used their ${bytesMax} bytes for ${parts[this.part][1]}; see its ruleMax`;
+      this.#refusal = { bytesMax, error: new ClusterError('overloaded', text) };
+    }
+    return this.#refusal.error;
   }
 }
 

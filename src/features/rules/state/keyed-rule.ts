@@ -1,6 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import { ClusterError, readField, withoutCode } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
@@ -162,6 +162,10 @@ export class KeyedRule {
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
+    // The way to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second.
+    const isChecked = !isAway && id !== undefined && this.#deps.quota !== undefined;
+    const refusal = isChecked ? this.#findLimit(findFillMax(event.headers)) : undefined;
+    if (refusal !== undefined) return Promise.reject(refusal);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn, !isAway);
     }
@@ -495,15 +499,21 @@ export class KeyedRule {
   }
 
   #findRefusal(fillMax: number): string | undefined {
+    const limit = this.#findLimit(fillMax);
+    if (limit !== undefined) return withoutCode(limit.message);
+    if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
+    return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
+  }
+
+  #findLimit(fillMax: number): ClusterError | undefined {
     try {
       this.state.checkCapacity(fillMax);
       this.#deps.quota?.budget.checkCapacity('work');
-      if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
-      return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
+      return undefined;
     } catch (error) {
-      if (readField(error, 'code') !== 'overloaded') throw error;
+      if (!(error instanceof ClusterError) || error.code !== 'overloaded') throw error;
       this.#deps.monitor.report(error);
-      return withoutCode(errorText(error));
+      return error;
     }
   }
 
