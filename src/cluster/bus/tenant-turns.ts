@@ -1,4 +1,5 @@
 import { after, type CancelTimer, type Clock, setSharedTimer } from '../../core/clock.js';
+import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { perClock } from '../../core/time/per-clock.js';
 import { endTurnWith } from '../../core/time/slices.js';
@@ -55,8 +56,8 @@ export class TenantTurns {
   readonly #waiting = new Map<string, Set<() => void>>();
   /** Since when each of these sets has had senders. */
   readonly #waitingSinceMs = new WeakMap<object, number>();
-  /** Work that the node has accepted already. No set is empty. */
-  readonly #works = new Map<string, Set<() => void>>();
+  /** Work that the node has accepted already. No queue is empty. */
+  readonly #works = new Map<string, BoundedQueue<() => void>>();
   /** Works and senders are first in turns, so that neither starves the other. */
   #areWorksFirst = false;
   #hasSkipped = false;
@@ -138,10 +139,10 @@ export class TenantTurns {
    * waits. It does not wait for other nodes, or two nodes could wait for each other.
    */
   run(tenant: string, work: () => void): void {
-    const works = this.#works.get(tenant);
-    if (works !== undefined) works.add(work);
-    else if (this.isFull(tenant)) this.#works.set(tenant, new Set([work]));
-    else work();
+    let works = this.#works.get(tenant);
+    if (works === undefined && !this.isFull(tenant)) return work();
+    if (works === undefined) this.#works.set(tenant, (works = new BoundedQueue(Infinity)));
+    works.push(work);
   }
 
   /** Like `run`, for work that follows a promise. It is counted as this number of deliveries. */
@@ -188,11 +189,29 @@ export class TenantTurns {
       else if (!isOverdue) this.#holdBack(tenant, holds);
     }
     this.#areWorksFirst = !this.#areWorksFirst;
-    if (this.#areWorksFirst) runWaiting(this.#works, (tenant) => this.isFull(tenant));
-    runWaiting(this.#waiting, (tenant) => this.isUsedUp(tenant));
-    runWaiting(this.#works, (tenant) => this.isFull(tenant));
+    if (this.#areWorksFirst) this.#runWorks();
+    this.#runSenders();
+    this.#runWorks();
     for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#holdBack(tenant, holds);
   };
+
+  #runWorks(): void {
+    for (const [tenant, works] of this.#works) {
+      while (works.size > 0 && !this.isFull(tenant)) works.shift()?.();
+      if (works.size === 0) this.#works.delete(tenant);
+    }
+  }
+
+  #runSenders(): void {
+    for (const [tenant, senders] of this.#waiting) {
+      for (const proceed of senders) {
+        if (this.isUsedUp(tenant)) break;
+        senders.delete(proceed);
+        proceed();
+      }
+      if (senders.size === 0) this.#waiting.delete(tenant);
+    }
+  }
 }
 
 /** Lets the senders go on if the deliveries are few enough, or overdue. Returns true if they were overdue. */
@@ -203,17 +222,6 @@ function endWait(own: Unanswered, max: number): boolean {
   own.cancelWait = undefined;
   own.isOverdue = false;
   return isOverdue;
-}
-
-function runWaiting(byTenant: Map<string, Set<() => void>>, mustWait: (tenant: string) => boolean): void {
-  for (const [tenant, waiting] of byTenant) {
-    for (const proceed of waiting) {
-      if (mustWait(tenant)) break;
-      waiting.delete(proceed);
-      proceed();
-    }
-    if (waiting.size === 0) byTenant.delete(tenant);
-  }
 }
 
 /** Those of the node that has this clock. */

@@ -12,10 +12,20 @@ export interface Live<T> {
  */
 export class LiveList<T extends Live<T>> {
   #first: T | undefined;
+  #last: T | undefined;
   #size = 0;
 
   get size(): number {
     return this.#size;
+  }
+
+  get newest(): T | undefined {
+    return this.#first;
+  }
+
+  /** `livePrevious` leads from it to the newer ones. */
+  get oldest(): T | undefined {
+    return this.#last;
   }
 
   /** Adds an item. Does nothing when the list has it already. */
@@ -23,7 +33,8 @@ export class LiveList<T extends Live<T>> {
     if (item.isLive) return;
     item.isLive = true;
     item.liveNext = this.#first;
-    if (this.#first !== undefined) this.#first.livePrevious = item;
+    if (this.#first === undefined) this.#last = item;
+    else this.#first.livePrevious = item;
     this.#first = item;
     this.#size += 1;
   }
@@ -34,17 +45,22 @@ export class LiveList<T extends Live<T>> {
     const { liveNext, livePrevious } = item;
     if (livePrevious === undefined) this.#first = liveNext;
     else livePrevious.liveNext = liveNext;
-    if (liveNext !== undefined) liveNext.livePrevious = livePrevious;
+    if (liveNext === undefined) this.#last = livePrevious;
+    else liveNext.livePrevious = livePrevious;
     item.liveNext = undefined;
     item.livePrevious = undefined;
     item.isLive = false;
     this.#size -= 1;
   }
 
+  clear(): void {
+    while (this.#last !== undefined) this.delete(this.#last);
+  }
+
   /** A copy of the list, oldest first. */
   all(): T[] {
     const items: T[] = [];
-    for (let item = this.#first; item !== undefined; item = item.liveNext) items.push(item);
-    return items.toReversed();
+    for (let item = this.#last; item !== undefined; item = item.livePrevious) items.push(item);
+    return items;
   }
 }

@@ -1,6 +1,7 @@
 import type { PublishOptions } from '../../cluster/bus/api.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
+import type { Live, LiveList } from '../../core/collections/live-list.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
@@ -18,17 +19,23 @@ export interface KeptOutputsDeps {
   readonly tenant: string | undefined;
   /** Gets an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
-  /** Has each step while its target lacks the output, the oldest first. */
-  readonly openSteps?: Set<OpenStep> | undefined;
 }
 
 /** A step `stream` or `bridge` that has not ended. */
-export interface OpenStep {
+export class OpenStep implements Live<OpenStep> {
   readonly target: StepTarget;
   /** On the monotonic clock. */
   readonly sinceMs: number;
   /** Its target is full, and has refused the last attempt. */
-  isFull: boolean;
+  isFull = false;
+  liveNext: OpenStep | undefined = undefined;
+  livePrevious: OpenStep | undefined = undefined;
+  isLive = false;
+
+  constructor(target: StepTarget, sinceMs: number) {
+    this.target = target;
+    this.sinceMs = sinceMs;
+  }
 }
 
 /** The sink is away or full. */
@@ -46,10 +53,14 @@ const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
 export class KeptOutputs {
   readonly #deps: KeptOutputsDeps;
-  readonly #waits: Promise<boolean>[] = [];
+  readonly #openSteps: LiveList<OpenStep> | undefined;
+  /** The results so far. A list would be a literal, which V8 puts into the old heap after one backlog, and with it all that it holds. */
+  #isKept: Promise<boolean> | undefined;
 
-  constructor(deps: KeptOutputsDeps) {
+  /** `openSteps` has each step while its target lacks the output. */
+  constructor(deps: KeptOutputsDeps, openSteps?: LiveList<OpenStep>) {
     this.#deps = deps;
+    this.#openSteps = openSteps;
   }
 
   /** Only messages whose outputs must survive this node have them. */
@@ -65,7 +76,7 @@ export class KeptOutputs {
   /** Throws like `publish`. Returns the number of receivers. */
   publish(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): number {
     const { reached, outcome } = this.#deps.sinks.keepOutput(topic, value, options);
-    this.#waits.push(
+    this.waitFor(
       outcome.then((end) => {
         if (end.kind === 'refused') this.#deps.refused(end.error);
         return end.kind !== 'retry';
@@ -76,24 +87,26 @@ export class KeptOutputs {
 
   /** Counts further work as an output. It resolves with false if it must run again. */
   waitFor(kept: Promise<boolean>): void {
-    this.#waits.push(kept);
+    const before = this.#isKept;
+    this.#isKept = before === undefined ? kept : Promise.all([before, kept]).then(areTrue);
   }
 
   /** Returns the first attempt, whose failure the step reports. Further ones follow while the stream or bridge is away. */
   send<Result>(target: StepTarget, attempt: () => Promise<Result>): Promise<Result> {
     const first = attempt();
-    this.#waits.push(this.#repeat(target, first, attempt));
+    this.waitFor(this.#repeat(target, first, attempt));
     return first;
   }
 
   /** Resolves with true when all that was sent up to now is kept or refused, and with false if the rule or its node stops before. */
-  async kept(): Promise<boolean> {
-    return (await Promise.all(this.#waits)).every(Boolean);
+  kept(): Promise<boolean> {
+    return this.#isKept ?? Promise.resolve(true);
   }
 
   async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
-    const { clock, cancel, openSteps } = this.#deps;
-    const step = { target, sinceMs: clock.now(), isFull: false };
+    const { clock, cancel } = this.#deps;
+    const openSteps = this.#openSteps;
+    const step = new OpenStep(target, clock.now());
     openSteps?.add(step);
     let place: RetryPlace | undefined;
     try {
@@ -118,4 +131,8 @@ export class KeptOutputs {
     // A bridge misses its deadline only for a delivery from its queue. A stream may lack the record, and stores an id once.
     return passingCodes.has(code) || (kind === 'stream' && code === 'deadline-exceeded');
   }
+}
+
+function areTrue(results: readonly boolean[]): boolean {
+  return results.every(Boolean);
 }

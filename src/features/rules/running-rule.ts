@@ -1,7 +1,9 @@
 import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
+import { LiveList } from '../../core/collections/live-list.js';
 import { ClusterError } from '../../core/errors.js';
+import { Pending } from '../../core/pending.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { findOrder } from '../../core/report-order.js';
@@ -57,14 +59,17 @@ export class RunningRule {
   readonly #deps: RuleRunnerDeps;
   readonly #options: RunnerSettings;
   readonly #cancel = new CancelSource();
-  readonly #running = new Set<Promise<void>>();
+  /** The events of all versions whose actions run. */
+  #runningCount = 0;
+  /** Set while `stop` waits for their end. */
+  #idle: Pending | undefined;
   /** By a text that changes when the subscription must change. */
   readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
   readonly #sink: RuleSink | undefined;
   /** Only with replication. */
-  readonly #createOutputs: ((openSteps?: Set<OpenStep>) => KeptOutputs) | undefined;
+  readonly #createOutputs: ((openSteps?: LiveList<OpenStep>) => KeptOutputs) | undefined;
   /** Those for which acknowledgements wait. */
-  readonly #openSteps = new Set<OpenStep>();
+  readonly #openSteps = new LiveList<OpenStep>();
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #quota: TenantQuota | undefined;
   readonly #backlog: Backlog<BusEvent> | undefined;
@@ -118,9 +123,8 @@ export class RunningRule {
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create(clock));
     if (deps.isPlain === true) return;
-    const tenant = rule.budget?.tenant;
-    this.#createOutputs = (openSteps) =>
-      new KeptOutputs({ sinks, clock, cancel: this.#cancel, tenant, refused, openSteps });
+    const parts = { sinks, clock, cancel: this.#cancel, tenant: rule.budget?.tenant, refused };
+    this.#createOutputs = (openSteps) => new KeptOutputs(parts, openSteps);
   }
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
@@ -228,7 +232,7 @@ export class RunningRule {
     await Promise.all([clearing, ...ends]);
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
     // This ends, because the bus rejects whatever still waits after the cancellation.
-    await Promise.all(this.#running);
+    if (this.#runningCount > 0) await (this.#idle ??= new Pending()).promise;
     giveUp();
     this.#cancel.cancel();
     this.#closeJoins(undefined);
@@ -479,7 +483,7 @@ export class RunningRule {
   /** The bus does not limit events with an id, so their sender waits while the rule is busy. */
   #checkCapacity({ headers }: RuleEvent): void {
     const { concurrencyMax, queueMax } = this.#options;
-    const oldest = this.#openSteps.size === 0 ? undefined : this.#openSteps.values().next().value;
+    const { oldest } = this.#openSteps;
     if (oldest?.isFull === false && this.#deps.clock.now() - oldest.sinceMs >= stuckAfterMs) {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
@@ -609,10 +613,11 @@ export class RunningRule {
   #track(wait: Promise<void>): Promise<void> {
     const counts = this.#counts;
     counts.running += 1;
-    this.#running.add(wait);
+    this.#runningCount += 1;
     return wait.finally(() => {
       counts.running -= 1;
-      this.#running.delete(wait);
+      this.#runningCount -= 1;
+      if (this.#runningCount === 0) this.#idle?.resolve();
       this.#gate?.wake();
     });
   }

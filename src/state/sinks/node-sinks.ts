@@ -46,7 +46,7 @@ import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, type SinkEntry, sinkId, subscriptionId } from './sink-entry.js';
-import { Delivery, type Sent, type Silence, SinkQueue } from './sink-queue.js';
+import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
 import { backlogsTag, sinksContract } from './sinks-contract.js';
@@ -460,36 +460,37 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return explainSilence(sink, nodes.toSorted(), isMember);
   }
 
-  #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): Sent {
+  #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
     const sink = this.#list.newest.get(id);
-    if (sink === undefined) return Promise.resolve();
+    if (sink === undefined) return answerWith(resolved, answer);
     const isOnBeat = delivery.hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
     if (sink.group === undefined) {
       this.#streams?.append(sink.name, delivery, isOnBeat, answer);
-      return this.#streams && 'answers';
+      return this.#streams !== undefined;
     }
-    if (this.#list.backlogs.has(id)) return this.#backlogs?.send(id, delivery, isOnBeat);
-    return this.#sendDirectly(sink, sink.group, delivery, isFirst);
-  }
-
-  #sendDirectly(
-    sink: SinkEntry,
-    group: string,
-    { event, key }: Delivery,
-    isFirst: boolean,
-  ): Promise<unknown> | undefined {
-    const id = this.#idOf(sink);
+    if (this.#list.backlogs.has(id)) return answerWith(this.#backlogs?.send(id, delivery, isOnBeat), answer);
+    const { event, key } = delivery;
     const own = this.#own.find(id);
-    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, group, event.topic, key);
-    if (node === undefined && own === undefined) return undefined;
-    const taken =
-      node === undefined
-        ? this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id))
-        : this.#takeThere(node, id, event);
+    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, event.topic, key);
+    if (node === undefined && own === undefined) return false;
+    const isOwn = isFirst && node === undefined && this.#eventIds.isOwn(event.id);
+    const tenant = findBusTenant(event.topic);
+    if (tenant === undefined) {
+      return answerWith(
+        node === undefined ? this.#takeSoon(id, event, isOwn) : this.#takeThere(node, id, event),
+        answer,
+      );
+    }
+    const turns = tenantTurnsOf(this.#host.environment.clock);
     // The senders do not wait for the answers to repetitions, or a sink that is stuck would stop its whole tenant.
-    const tenant = isFirst ? findBusTenant(event.topic) : undefined;
-    if (tenant === undefined) return taken;
-    return taken?.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
+    const onAnswer = isFirst ? turns.countRemote(tenant, 1) : undefined;
+    // The promises are made only in the turn. One that has waited is in the old heap, and would take all objects of its attempt along.
+    turns.run(tenant, () => {
+      turns.count(tenant, keptDeliveryWeight);
+      const taken = node === undefined ? this.#takeSoon(id, event, isOwn) : this.#takeThereForTenant(node, id, event);
+      answerWith(onAnswer === undefined ? taken : taken.finally(onAnswer), answer);
+    });
+    return true;
   }
 
   /** The node that `#send` would choose, so that an event of a backlog follows the earlier ones there. */
@@ -522,14 +523,16 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> | undefined {
-    const client = this.#client;
-    const tenant = findBusTenant(event.topic);
-    if (client === undefined) return undefined;
-    if (tenant === undefined) return client.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    const send = () => client.take({ taker: id, event, readsBusy: true }, { node, timeoutMs: takeMs });
-    return this.#awaitTurn(tenant)
-      .then(() => beginOutsideCalls(send))
-      .then(this.#throwIfBusy);
+    return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+  }
+
+  #takeThereForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
+    const send = () =>
+      must(this.#client, 'sinks that have started').take(
+        { taker: id, event, readsBusy: true },
+        { node, timeoutMs: takeMs },
+      );
+    return resolved.then(() => beginOutsideCalls(send)).then(this.#throwIfBusy);
   }
 
   /** A tenant without steps refuses thousands of attempts at once. The stacks of a failed call would cost ten times as much as the call. */
@@ -539,29 +542,36 @@ export class NodeSinks implements Sinks, SinkDirectory {
     throw this.#busy.error;
   };
 
-  /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
-  #awaitTurn(tenant: string): Promise<void> {
-    return tenantTurnsOf(this.#host.environment.clock).awaitTurn(tenant, keptDeliveryWeight);
-  }
-
   /** An attempt whose call has timed out keeps its place, or later events would overtake it. Its repetitions join it, so they do not make the queue longer. */
   #takeSent(id: string, event: KeptEvent): Promise<unknown> {
     if (findBusTenant(event.topic) === undefined) return this.#takeHere(id, event);
     const key = `${id} ${event.id}`;
-    const taken = this.#attempts.get(key) ?? this.#takeHere(id, event, false, () => this.#attempts.delete(key));
+    const taken = this.#attempts.get(key) ?? this.#takeHere(id, event, () => this.#attempts.delete(key));
     this.#attempts.set(key, taken);
     return taken;
   }
 
-  #takeHere(id: string, event: KeptEvent, isOwn = false, onTurn?: () => void): Promise<unknown> {
+  /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
+  #takeHere(id: string, event: KeptEvent, onTurn?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
-    return (tenant === undefined ? resolved : this.#awaitTurn(tenant)).then(() => {
-      onTurn?.();
-      const take = this.#own.find(id)?.take;
-      if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
-      // What the sink begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
-      return beginOutsideCalls(() => take(event, isOwn));
-    });
+    if (tenant === undefined) return this.#takeSoon(id, event, false);
+    return tenantTurnsOf(this.#host.environment.clock)
+      .awaitTurn(tenant, keptDeliveryWeight)
+      .then(() => {
+        onTurn?.();
+        return this.#takeNow(id, event, false);
+      });
+  }
+
+  #takeSoon(id: string, event: KeptEvent, isOwn: boolean): Promise<unknown> {
+    return resolved.then(() => this.#takeNow(id, event, isOwn));
+  }
+
+  #takeNow(id: string, event: KeptEvent, isOwn: boolean): unknown {
+    const take = this.#own.find(id)?.take;
+    if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
+    // What the sink begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
+    return beginOutsideCalls(() => take(event, isOwn));
   }
 
   #remember(): void {
@@ -652,6 +662,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #stopped(): ClusterError {
     return new ClusterError('stopped', `node ${this.#host.name} was stopped`);
   }
+}
+
+/** Returns false if no attempt has begun. */
+function answerWith(attempt: Promise<unknown> | undefined, { resolve, reject }: SinkAnswer): boolean {
+  attempt?.then(resolve, reject);
+  return attempt !== undefined;
 }
 
 function toBusyText(error: unknown): string {

@@ -22,6 +22,8 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   isLive = false;
   /** It has waited for a beat. */
   hasWaited = false;
+  /** It waits for a repetition. */
+  isUnsent = false;
   encoded: StreamDelivery['encoded'] = undefined;
 
   constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
@@ -43,9 +45,6 @@ export interface Silence {
   readonly nodes?: readonly string[];
 }
 
-/** The result of an attempt comes by a promise, or with `answers` by its `SinkAnswer`. `undefined` if no node runs the sink. */
-export type Sent = Promise<unknown> | 'answers' | undefined;
-
 /** What a queue needs. */
 export interface SinkQueueDeps {
   readonly id: string;
@@ -58,8 +57,8 @@ export interface SinkQueueDeps {
   readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
-  /** Gives the event to the sink. Unless `isFirst`, an earlier attempt may still be on its way. */
-  readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => Sent;
+  /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
+  readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
   readonly onStuck?: () => void;
 }
@@ -92,7 +91,7 @@ const retryMs = 100;
 /** A sink that takes nothing gets at most this many repetitions each millisecond. */
 const stuckPerMs = 5;
 /** See `hasWindow`. */
-const windowMin = 4;
+const windowMin = 1;
 /** A sink with a window that has taken nothing for so long gets its repetitions less often. */
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
@@ -116,7 +115,9 @@ const tickRepetitions = { min: 1024, max: 4096 };
 export class SinkQueue {
   readonly #deps: SinkQueueDeps;
   readonly #open = new LiveList<Delivery>();
-  readonly #unsent = new Set<Delivery>();
+  #unsentCount = 0;
+  /** No open event has an earlier deadline. */
+  #untilMs = Infinity;
   /** They wait for the next beat. */
   readonly #held: Delivery[] = [];
   #cancelTimer: CancelTimer | undefined;
@@ -153,6 +154,7 @@ export class SinkQueue {
       if (ofTenant !== undefined) ofTenant.count += 1;
     }
     this.#open.add(delivery);
+    this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
     this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
     this.#held.push(delivery);
     delivery.hasWaited = later !== undefined;
@@ -162,7 +164,7 @@ export class SinkQueue {
 
   /** Sends all events again, also those whose attempt has no answer yet. */
   resend(): void {
-    for (const delivery of this.#open.all()) this.#unsent.add(delivery);
+    for (const delivery of this.#open.all()) this.#setUnsent(delivery, true);
     this.#resendAtMs = 0;
   }
 
@@ -185,18 +187,22 @@ export class SinkQueue {
   readonly #sendHeld = (): void => {
     for (const delivery of this.#held.splice(0)) {
       if (!delivery.isLive) continue;
-      if (this.#unsent.size > 0 || !this.#send(delivery, true)) this.#unsent.add(delivery);
+      if (this.#unsentCount > 0 || !this.#send(delivery, true)) this.#setUnsent(delivery, delivery.isLive);
     }
   };
+
+  #setUnsent(delivery: Delivery, isUnsent: boolean): void {
+    if (delivery.isUnsent !== isUnsent) this.#unsentCount += isUnsent ? 1 : -1;
+    delivery.isUnsent = isUnsent;
+  }
 
   #send(delivery: Delivery, isFirst: boolean): boolean {
     try {
       const resolve = (): void => this.#succeed(delivery, isFirst);
       const reject = (error: unknown): void => void this.#fail(delivery, error);
-      const sent = this.#deps.send(delivery, isFirst, { resolve, reject });
-      if (sent !== 'answers') sent?.then(resolve, reject);
-      if (sent === undefined) [this.#lastError, this.#isRefusing] = [undefined, true];
-      return sent !== undefined;
+      if (this.#deps.send(delivery, isFirst, { resolve, reject })) return true;
+      [this.#lastError, this.#isRefusing] = [undefined, true];
+      return false;
     } catch (error) {
       return this.#fail(delivery, error);
     }
@@ -232,7 +238,7 @@ export class SinkQueue {
     this.#lastError = error;
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     if (!delivery.isLive) return false;
-    this.#unsent.add(delivery);
+    this.#setUnsent(delivery, true);
     // More events would share the same steps, until none of them reaches all its rules in time.
     if (isBusyRefusal(error)) {
       this.#busyAtMs = this.#deps.clock.now();
@@ -242,8 +248,8 @@ export class SinkQueue {
   }
 
   #finish(delivery: Delivery, error: ClusterError | undefined): void {
-    this.#unsent.delete(delivery);
-    if (this.#unsent.size === 0) this.#releaseSenders();
+    this.#setUnsent(delivery, false);
+    if (this.#unsentCount === 0) this.#releaseSenders();
     if (!delivery.isLive) return;
     this.#open.delete(delivery);
     if (this.#deps.ofTenant !== undefined && delivery.untilMs !== Infinity) this.#deps.ofTenant.count -= 1;
@@ -282,36 +288,53 @@ export class SinkQueue {
     else this.#endTrouble();
   }
 
-  #checkSample(newest: Delivery | undefined, nowMs: number): void {
-    if (this.#sample?.isLive !== true) this.#sample = newest;
+  #checkSample(nowMs: number): void {
+    if (this.#sample?.isLive !== true) this.#sample = this.#open.newest;
     if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();
   }
 
   #tick(): void {
-    const { id, clock, explain } = this.#deps;
+    const { clock, explain } = this.#deps;
     const nowMs = clock.now();
     if (nowMs - this.#busyAtMs >= holdMsMax) this.#releaseSenders();
     if (this.#open.size === 0) return this.#tickIdle(nowMs);
     this.#waitedAtMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
-    const open = this.#open.all();
-    this.#checkSample(open.at(-1), nowMs);
-    let late: ClusterError | undefined;
-    let isSending = nowMs >= this.#resendAtMs;
+    this.#checkSample(nowMs);
+    if (nowMs >= this.#untilMs) this.#endLate(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs) this.#repeat(nowMs);
+  }
+
+  #endLate(nowMs: number): void {
+    const { id, explain } = this.#deps;
+    const late: Delivery[] = [];
+    this.#untilMs = Infinity;
+    for (let delivery = this.#open.oldest; delivery !== undefined; delivery = delivery.livePrevious) {
+      if (nowMs >= delivery.untilMs) late.push(delivery);
+      else this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
+    }
+    if (late.length === 0) return;
+    const text = `${id} has not taken the event in time: ${this.#toCause(explain())}`;
+    const error = new ClusterError('deadline-exceeded', text);
+    for (const delivery of late) this.#finish(delivery, error);
+  }
+
+  /** It looks only at the oldest events, because a stuck sink has tens of thousands. */
+  #repeat(nowMs: number): void {
+    const count = Math.min(this.#findSentMax(), this.#unsentCount);
+    const due: Delivery[] = [];
+    for (let next = this.#open.oldest; next !== undefined && due.length < count; next = next.livePrevious) {
+      if (next.isUnsent) due.push(next);
+    }
     let sentCount = 0;
-    const sentMax = this.#findSentMax();
-    for (const delivery of open) {
-      if (nowMs >= delivery.untilMs) {
-        late ??= new ClusterError(
-          'deadline-exceeded',
-          `${id} has not taken the event in time: ${this.#toCause(explain())}`,
-        );
-        this.#finish(delivery, late);
-      } else if (isSending && sentCount < sentMax && this.#unsent.delete(delivery)) {
-        isSending = this.#send(delivery, false);
-        if (isSending) sentCount += 1;
-        else this.#unsent.add(delivery);
+    for (const delivery of due) {
+      if (!delivery.isLive) continue;
+      this.#setUnsent(delivery, false);
+      if (!this.#send(delivery, false)) {
+        this.#setUnsent(delivery, delivery.isLive);
+        break;
       }
+      sentCount += 1;
     }
     if (sentCount > 0) this.#planResend(sentCount, nowMs);
   }

@@ -22,9 +22,10 @@ describe('live list', () => {
           if (isAdded) set.add(item);
           else set.delete(item);
           assert.equal(list.size, set.size);
+          assert.ok(list.oldest === [...set][0] && list.newest === [...set].at(-1));
         }
         assert.ok(list.all().every((item, index) => item === [...set][index]));
-        for (const item of list.all()) list.delete(item);
+        list.clear();
         for (const item of items) assert.deepEqual([item.liveNext, item.livePrevious], [undefined, undefined]);
       }),
     );

@@ -2,8 +2,14 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import { Delivery, SinkQueue, tenantDeliveriesMax } from '../../../src/state/sinks/sink-queue.js';
+import { Delivery, SinkQueue, type SinkQueueDeps, tenantDeliveriesMax } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
+
+function byPromise(
+  send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined,
+): SinkQueueDeps['send'] {
+  return (delivery, isFirst, { resolve, reject }) => send(delivery, isFirst)?.then(resolve, reject) !== undefined;
+}
 
 describe('the queue to a sink', () => {
   it('repeats many events seldom while all are refused, and brings them in order when there is capacity', async () => {
@@ -18,11 +24,11 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
-      send: ({ event }) => {
+      send: byPromise(({ event }) => {
         if (!isFull) return Promise.resolve(taken.push(event.id));
         refusedCount += 1;
         return Promise.reject(full);
-      },
+      }),
     });
     for (const id of ids) {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
@@ -43,7 +49,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway }),
       clock,
       concerns: new Concerns(clock),
-      send: () => (isAway ? undefined : sleep(clock, 300)),
+      send: byPromise(() => (isAway ? undefined : sleep(clock, 300))),
       onStuck: () => void (stuckCount += 1),
     });
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
@@ -63,7 +69,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
-      send: () => Promise.reject(error),
+      send: byPromise(() => Promise.reject(error)),
       holdSenders: () => {
         holdCount += 1;
         return () => void (holdCount -= 1);
@@ -89,11 +95,11 @@ describe('the queue to a sink', () => {
         clock,
         concerns: new Concerns(clock),
         ofTenant,
-        send: () => {
+        send: byPromise(() => {
           if (sentCount === 0) clock.afterTurn(() => (sentCount = 0));
           sentMax = Math.max(sentMax, (sentCount += 1));
           return Promise.reject(full);
-        },
+        }),
       });
     const full = new ClusterError('disk-full', 'the stream is full');
     const [stuck, other] = [create('stream stuck'), create('stream other')];
@@ -121,16 +127,16 @@ describe('the queue to a sink', () => {
       clock,
       concerns: new Concerns(clock),
       hasWindow: true,
-      send: async (_delivery, isFirst) => {
+      send: byPromise(async (_delivery, isFirst) => {
         if (!isFirst) repeatedCount += 1;
         await sleep(clock, isFirst ? 0 : 5000);
         throw busy;
-      },
+      }),
     });
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
     for (let left = 1000; left > 0; left -= 1) queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     await clock.runAsync(1000);
-    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
+    assert.ok(repeatedCount <= 10, `${repeatedCount} repetitions`);
   });
 
   it('repeats only a few refused events with a window, and more when they are taken', async () => {
@@ -146,21 +152,41 @@ describe('the queue to a sink', () => {
       clock,
       concerns: new Concerns(clock),
       hasWindow: true,
-      send: ({ event }, isFirst) => {
+      send: byPromise(({ event }, isFirst) => {
         if (!isBusy) return Promise.resolve(taken.push(event.id));
         if (!isFirst) repeatedCount += 1;
         return Promise.reject(busy);
-      },
+      }),
     });
     for (const id of ids) {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
       queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
     await clock.runAsync(1000);
-    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
+    assert.ok(repeatedCount <= 10, `${repeatedCount} repetitions`);
     isBusy = false;
-    await clock.runAsync(1000);
+    await clock.runAsync(1200);
     assert.deepEqual(taken, ids);
+  });
+
+  it('ends each event at its own deadline, also behind one that has none', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const queue = new SinkQueue({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway: true }),
+      clock,
+      concerns: new Concerns(clock),
+      send: () => false,
+    });
+    const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
+    const ended: number[] = [];
+    for (const waitMs of [Infinity, 2500, 500, 1500]) {
+      queue.add(new Delivery(event, undefined, clock.now() + waitMs, () => ended.push(waitMs)));
+    }
+    for (const expected of [[500], [1500], [2500], []]) {
+      await clock.runAsync(1000);
+      assert.deepEqual(ended.splice(0), expected);
+    }
   });
 
   for (const [end, isAway, waitMs, count] of [
@@ -176,7 +202,7 @@ describe('the queue to a sink', () => {
         explain: () => ({ cause: '', remedy: '', isAway }),
         clock,
         concerns,
-        send: ({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined)),
+        send: byPromise(({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined))),
       });
       const add = (id: string): void => {
         const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../core/clock.js';
+import { type Live, LiveList } from '../../../core/collections/live-list.js';
 import type { TenantQuota } from './tenant-quota.js';
 
 /** The open events of all rules of a tenant. More than a healthy load has. */
@@ -10,12 +11,23 @@ const oldMs = 1000;
 /** A rule can always have so many for each number of hops. Otherwise rules that feed each other could wait for ever, once the tenant is above every limit. */
 const fewEvents = 4;
 
+class OpenEvent implements Live<OpenEvent> {
+  readonly sinceMs: number;
+  liveNext: OpenEvent | undefined = undefined;
+  livePrevious: OpenEvent | undefined = undefined;
+  isLive = false;
+
+  constructor(sinceMs: number) {
+    this.sinceMs = sinceMs;
+  }
+}
+
 /** The acknowledged events of one rule of a tenant whose outputs are not stored yet. `fillMax` is the result of `findFillMax` for an event. */
 export class OpenEvents {
   readonly #clock: Clock;
   readonly #quota: TenantQuota;
-  /** Those since `forgetAges`, the oldest first. */
-  readonly #events = new Set<{ readonly sinceMs: number }>();
+  /** Those since `forgetAges`. */
+  readonly #events = new LiveList<OpenEvent>();
   readonly #countByFill = new Map<number, number>();
 
   constructor(clock: Clock, quota: TenantQuota) {
@@ -27,13 +39,13 @@ export class OpenEvents {
   isFull(fillMax: number): boolean {
     if (this.#quota.keepingCount < keepingMax * fillMax) return false;
     if ((this.#countByFill.get(fillMax) ?? 0) < fewEvents) return false;
-    const [oldest] = this.#events;
+    const { oldest } = this.#events;
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= oldMs;
   }
 
   /** Returns what MUST be called once, at the end of the event. */
   add(fillMax: number): () => void {
-    const event = { sinceMs: this.#clock.now() };
+    const event = new OpenEvent(this.#clock.now());
     this.#events.add(event);
     this.#count(fillMax, 1);
     return () => {
