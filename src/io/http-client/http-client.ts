@@ -73,6 +73,8 @@ export class HttpClient {
       const response = await this.#send(request, request.tls === undefined ? this.#agents.plain : this.#agents.secure);
       const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
       const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
+      // An answer without a length ends with its connection, also if the signal has closed that.
+      request.signal?.throwIfAborted();
       const answer = { status: response.statusCode ?? 0, contentType, text: decodeAnswer(bytes, contentType), bytes };
       const retryAfter = response.headers['retry-after'];
       return retryAfter === undefined ? answer : { ...answer, retryAfter };

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { getEventListeners, once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -87,6 +88,18 @@ describe('the HTTP client', () => {
     const late = new AbortController();
     const request = await serve((_, response) => response.write('half', () => late.abort(new Error('late'))));
     await assert.rejects(client.request({ ...request, signal: late.signal }), { message: 'late' });
+  });
+
+  it('does not take half an answer without a length for a whole one', async () => {
+    const late = new AbortController();
+    const request = await serve(({ socket }) => void socket.write('HTTP/1.0 200 OK\r\n\r\nhalf'));
+    const onAnswer = (): void => void setImmediate(() => late.abort(new Error('late')));
+    subscribe('http.client.response.finish', onAnswer);
+    try {
+      await assert.rejects(client.request({ ...request, signal: late.signal }), { message: 'late' });
+    } finally {
+      unsubscribe('http.client.response.finish', onAnswer);
+    }
   });
 
   it('rejects an answer whose connection ends in the middle', async () => {
