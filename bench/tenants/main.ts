@@ -11,10 +11,11 @@ import { createServer, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
+import { LongestTurn } from '../harness/longest-turn.js';
 import type { ProgramGoal } from '../harness/program-lines.js';
 
 const isSmoke = process.argv.includes('--smoke');
@@ -27,6 +28,7 @@ const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
 const [role, url = '', neighbourData] = process.argv.slice(2).filter((word) => word !== '--smoke');
+let watch: { readonly delays: IntervalHistogram; readonly turn: LongestTurn } | undefined;
 // A child must not outlive a bench that has failed.
 process.on('disconnect', () => process.exit());
 if (role === 'flood') await flood();
@@ -134,8 +136,6 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
   const [there] = await once(other, 'message');
   let outputs = 0;
   node.bus.subscribe('/$tenant/loud/out/0', () => void (outputs += 1));
-  const delays = monitorEventLoopDelay({ resolution: 1 });
-  delays.enable();
   const rows = [];
   const level = qos === 0 ? '' : ' at QoS 1';
   for (const [name, sendsAt] of [
@@ -144,21 +144,21 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
     [`${ruleCount} rules on the same node${level}`, at],
   ] as const) {
     const [loud, quiet] = [sendsAt === undefined ? undefined : start(sender, sendsAt), start('probe', at)];
-    await askTurnMs(other);
-    delays.reset();
+    await askTurns(other);
+    takeTurns();
     outputs = 0;
     await once(quiet, 'message');
     const [p99Ms] = await once(quiet, 'message');
-    const turnMs = Math.max(delays.max / 1e6, await askTurnMs(other));
+    const [own, others] = [takeTurns(), await askTurns(other)];
+    const turns = { turnMs: Math.max(own.turnMs, others.turnMs), turnCpuMs: Math.max(own.turnCpuMs, others.turnCpuMs) };
     assert.equal(outputs > 0, loud !== undefined);
-    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), turnMs: Number(turnMs.toFixed(1)) });
+    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), ...turns });
     loud?.kill();
     await node.rpc.invoke('scalebus.mqtt', 'kick', 'tenant--loud.c0');
   }
   other.kill();
   await once(other, 'exit');
-  const goals = rows.slice(1).map(({ name, turnMs }) => ({ name, metric: 'turnMs', value: turnMs, atMost: turnMsMax }));
-  return { rows, goals };
+  return { rows, goals: rows.slice(1).flatMap(toGoals) };
 }
 
 /** The longest turn while the actions of the rules are stuck, and after the repair. The probe is the client of another tenant. */
@@ -189,14 +189,12 @@ async function measureStuck(
   await apply(10);
   const loud = start('fleet', at);
   await once(loud, 'message');
-  const delays = monitorEventLoopDelay({ resolution: 1 });
-  delays.enable();
   const rows = [];
   for (const isRepaired of [false, true]) {
     const quiet = start('probe', at);
     // Starting a process blocks this one, which is no work of the tenant.
     await pause(50);
-    delays.reset();
+    takeTurns();
     await once(quiet, 'message');
     const measured = once(quiet, 'message');
     if (isRepaired) server.send('answer');
@@ -204,15 +202,33 @@ async function measureStuck(
     const [p99Ms] = await measured;
     if (isRepaired) await pause(2 * phaseMs);
     const name = `${ruleCount} rules ${isRepaired ? 'after' : 'with'} ${target}`;
-    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), turnMs: Number((delays.max / 1e6).toFixed(1)) });
+    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), ...takeTurns() });
   }
-  delays.disable();
   loud.kill();
   server.kill();
-  return {
-    rows,
-    goals: rows.map(({ name, turnMs }) => ({ name, metric: 'turnMs', value: turnMs, atMost: turnMsMax })),
-  };
+  return { rows, goals: rows.flatMap(toGoals) };
+}
+
+/** The longest turn by the clock, and by the CPU time of its thread as in the bench `stalls`. */
+type Turns = Readonly<Record<'turnMs' | 'turnCpuMs', number>>;
+
+/** The longest turns since the last call. The first call only begins to watch. */
+function takeTurns(): Turns {
+  const { delays, turn } = (watch ??= { delays: monitorEventLoopDelay({ resolution: 1 }), turn: new LongestTurn(1) });
+  const turns = { turnMs: Number((delays.max / 1e6).toFixed(1)), turnCpuMs: Number(turn.cpuMs.toFixed(1)) };
+  delays.enable();
+  delays.reset();
+  turn.cpuMs = 0;
+  return turns;
+}
+
+function toGoals(row: Turns & { readonly name: string }): ProgramGoal[] {
+  return (['turnMs', 'turnCpuMs'] as const).map((metric) => ({
+    name: row.name,
+    metric,
+    value: row[metric],
+    atMost: turnMsMax,
+  }));
 }
 
 /** Holds all requests until its first message. */
@@ -244,9 +260,9 @@ async function fleet(): Promise<void> {
   process.send?.('sends');
 }
 
-async function askTurnMs(child: ChildProcess): Promise<number> {
+async function askTurns(child: ChildProcess): Promise<Turns> {
   child.send('turn');
-  return Number((await once(child, 'message'))[0]);
+  return (await once(child, 'message'))[0];
 }
 
 /** A second node with a broker. It answers each message with its longest turn since the one before. */
@@ -256,12 +272,7 @@ async function neighbour(): Promise<void> {
   await node.start();
   const at = await startBroker(node, neighbourData === undefined ? 0 : 1);
   await pause(phaseMs);
-  const delays = monitorEventLoopDelay({ resolution: 1 });
-  delays.enable();
-  process.on('message', () => {
-    process.send?.(delays.max / 1e6);
-    delays.reset();
-  });
+  process.on('message', () => process.send?.(takeTurns()));
   process.send?.(at);
 }
 
