@@ -233,6 +233,7 @@ export class RunningRule {
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
     // This ends, because the bus rejects whatever still waits after the cancellation.
     if (this.#runningCount > 0) await (this.#idle ??= new Pending()).promise;
+    this.#idle = undefined;
     giveUp();
     this.#cancel.cancel();
     this.#closeJoins(undefined);

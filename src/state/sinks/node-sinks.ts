@@ -435,6 +435,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         ofTenant: this.#countOf(tenant),
         hasWindow: sink.kind === 'rule',
         holdSenders: () => tenantTurnsOf(clock).holdSenders(tenant),
+        afterAttempts: (done: () => void) => tenantTurnsOf(clock).run(tenant, done),
       }),
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
       send: (delivery, isFirst, answer) => this.#send(id, delivery, isFirst, answer),
@@ -522,16 +523,13 @@ export class NodeSinks implements Sinks, SinkDirectory {
     );
   }
 
-  #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> | undefined {
-    return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+  #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> {
+    return must(this.#client, 'sinks that have started').take({ taker: id, event }, { node, timeoutMs: takeMs });
   }
 
   #takeThereForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
-    const send = () =>
-      must(this.#client, 'sinks that have started').take(
-        { taker: id, event, readsBusy: true },
-        { node, timeoutMs: takeMs },
-      );
+    const client = must(this.#client, 'sinks that have started');
+    const send = () => client.take({ taker: id, event, readsBusy: true }, { node, timeoutMs: takeMs });
     return resolved.then(() => beginOutsideCalls(send)).then(this.#throwIfBusy);
   }
 

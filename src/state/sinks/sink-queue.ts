@@ -57,6 +57,8 @@ export interface SinkQueueDeps {
   readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
+  /** Calls `done` when the attempts so far have had the turn of their tenant. Until then the queue repeats nothing. */
+  readonly afterAttempts?: (done: () => void) => void;
   /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
@@ -90,8 +92,8 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
 const retryMs = 100;
 /** A sink that takes nothing gets at most this many repetitions each millisecond. */
 const stuckPerMs = 5;
-/** See `hasWindow`. */
-const windowMin = 1;
+/** See `hasWindow`. With fewer, an event that is refused for a reason of its own would keep the window from growing. */
+const windowMin = 4;
 /** A sink with a window that has taken nothing for so long gets its repetitions less often. */
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
@@ -129,6 +131,7 @@ export class SinkQueue {
   /** When a tick last saw an event that waits. */
   #waitedAtMs = 0;
   #resendAtMs = 0;
+  #awaitsTurn = false;
   /** An event that shows how long all of them wait. A sink that is only too slow has successes, so `#stuckSinceMs` says nothing about it. */
   #sample: Delivery | undefined;
   #sampleSinceMs: number | undefined;
@@ -302,7 +305,7 @@ export class SinkQueue {
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     this.#checkSample(nowMs);
     if (nowMs >= this.#untilMs) this.#endLate(nowMs);
-    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs) this.#repeat(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#repeat(nowMs);
   }
 
   #endLate(nowMs: number): void {
@@ -347,6 +350,8 @@ export class SinkQueue {
   #planResend(sentCount: number, nowMs: number): void {
     const isStalled = this.#deps.hasWindow === true && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
+    this.#awaitsTurn = this.#deps.afterAttempts !== undefined;
+    this.#deps.afterAttempts?.(() => (this.#awaitsTurn = false));
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

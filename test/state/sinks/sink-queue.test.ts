@@ -136,7 +136,7 @@ describe('the queue to a sink', () => {
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
     for (let left = 1000; left > 0; left -= 1) queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     await clock.runAsync(1000);
-    assert.ok(repeatedCount <= 10, `${repeatedCount} repetitions`);
+    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
   });
 
   it('repeats only a few refused events with a window, and more when they are taken', async () => {
@@ -163,10 +163,40 @@ describe('the queue to a sink', () => {
       queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
     await clock.runAsync(1000);
-    assert.ok(repeatedCount <= 10, `${repeatedCount} repetitions`);
+    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
     isBusy = false;
-    await clock.runAsync(1200);
+    await clock.runAsync(1000);
     assert.deepEqual(taken, ids);
+  });
+
+  it('brings the events behind one that is always refused, and repeats none while its last attempts wait for their turn', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const busy = new ClusterError('overloaded', 'the rule is busy');
+    const turns: (() => void)[] = [];
+    let takenCount = 0;
+    const queue = new SinkQueue({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      clock,
+      concerns: new Concerns(clock),
+      hasWindow: true,
+      afterAttempts: (done) => void turns.push(done),
+      send: byPromise(async ({ event }, isFirst) => {
+        if (isFirst || event.id === '0') throw busy;
+        takenCount += 1;
+      }),
+    });
+    for (let id = 0; id < 100; id += 1) {
+      const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: String(id) };
+      queue.add(new Delivery(event, undefined, Infinity, () => undefined));
+    }
+    await clock.runAsync(1000);
+    assert.equal(takenCount, 3);
+    for (let left = 6; left > 0; left -= 1) {
+      turns.shift()?.();
+      await clock.runAsync(100);
+    }
+    assert.equal(takenCount, 99);
   });
 
   it('ends each event at its own deadline, also behind one that has none', async () => {

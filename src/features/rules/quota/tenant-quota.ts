@@ -43,7 +43,7 @@ export class MemoryAccount {
     return this.bytes + bytes <= this.bytesMax;
   }
 
-  /** Counts a refusal, and makes its error. */
+  /** Counts a refusal, and returns its error, which all refusals share. */
   refuse(): ClusterError {
     this.overCount += 1;
     const { bytesMax } = this;

@@ -162,9 +162,7 @@ export class KeyedRule {
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
-    // The way to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second.
-    const isChecked = !isAway && id !== undefined && this.#deps.quota !== undefined;
-    const refusal = isChecked ? this.#findLimit(findFillMax(event.headers)) : undefined;
+    const refusal = isAway || id === undefined ? undefined : this.#findEarlyRefusal(slot, id, event);
     if (refusal !== undefined) return Promise.reject(refusal);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn, !isAway);
@@ -503,6 +501,15 @@ export class KeyedRule {
     if (limit !== undefined) return withoutCode(limit.message);
     if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
     return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
+  }
+
+  /**
+   * The call to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second. An event that is stored
+   * already, or follows others of its slot, takes that way all the same.
+   */
+  #findEarlyRefusal(slot: OwnedSlot, id: string, { headers }: RuleEvent): ClusterError | undefined {
+    if (this.#deps.quota === undefined || this.#forwarder.isBusy(slot.index)) return undefined;
+    return slot.seen?.findRecord(id) === undefined ? this.#findLimit(findFillMax(headers)) : undefined;
   }
 
   #findLimit(fillMax: number): ClusterError | undefined {
