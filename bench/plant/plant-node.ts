@@ -4,7 +4,7 @@ import type * as Scalebus from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
-import { checkKept, checkNumbers, type Given, type Sent, temperatureMax } from './reports.js';
+import { checkKept, checkNumbers, type Given, plant, type Sent } from './reports.js';
 
 /** The place of one node. */
 export interface NodeSetup {
@@ -17,25 +17,6 @@ export interface NodeSetup {
   /** Of the history and of the stream. */
   readonly partitions: number;
 }
-
-const plant = `
-kind: product
-name: boiler
-properties:
-  temperature: { type: number, unit: Cel, min: -40, max: 150 }
-  pressure: { type: number }
-  n: { type: integer }
----
-kind: rule
-name: hot
-from: /device/boiler/{device}/message/property/report
-each: device
-alarm: { raise: value.properties.temperature > ${temperatureMax} }
----
-kind: stream
-name: reports
-topics: [/device/*/*/message/property/report]
-`;
 
 export const roles: Roles = {
   node: async ({ index, ports, mqttPort, data, hasHistory, partitions }: NodeSetup): Promise<Actor> => {

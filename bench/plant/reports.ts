@@ -4,6 +4,26 @@
 export const temperatureMax = 80;
 const hotEvery = 50;
 
+/** The product, the rule and the stream, as YAML. */
+export const plant: string = `
+kind: product
+name: boiler
+properties:
+  temperature: { type: number, unit: Cel, min: -40, max: 150 }
+  pressure: { type: number }
+  n: { type: integer }
+---
+kind: rule
+name: hot
+from: /device/boiler/{device}/message/property/report
+each: device
+alarm: { raise: value.properties.temperature > ${temperatureMax} }
+---
+kind: stream
+name: reports
+topics: [/device/*/*/message/property/report]
+`;
+
 /** The MQTT topic of a device. */
 export function toTopic(device: number): string {
   return `boiler/b${device}/report`;
