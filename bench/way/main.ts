@@ -1,6 +1,6 @@
 /**
  * Counts what one report needs on the three nodes of the plant, with a history: files, calls and promises. Further arguments name other checkouts with
- * their installed packages, which are counted after this one. `--functions` lists the calls of each function.
+ * their installed packages, which are counted after this one. A number sets the reports a second, and `--functions` lists the calls of each function.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
@@ -17,8 +17,9 @@ import { toPayload, toTopic } from '../plant/reports.js';
 import type { CountedSetup, Counts } from './counted-node.js';
 
 const words = process.argv.slice(2);
-const [rate, devices, seconds, rounds] = words.includes('--smoke') ? [50, 30, 1, 1] : [500, 500, 10, 3];
-const checkouts = [join(import.meta.dirname, '../..'), ...words.filter((word) => !word.startsWith('--'))];
+const [devices, seconds, rounds] = words.includes('--smoke') ? [30, 1, 1] : [500, 10, 3];
+const rate = Number(words.find((word) => /^\d+$/.test(word)) ?? devices);
+const checkouts = [join(import.meta.dirname, '../..'), ...words.filter((word) => !/^(?:--|\d+$)/.test(word))];
 
 const rows = [];
 for (const checkout of checkouts) {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
+import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
 import { type SimDevice, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { beginDiskOutage } from '../../../../src/io/storage/sim/disk-outages.js';
 import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
@@ -71,6 +73,21 @@ describe('the log of latest values', function () {
     assert.equal(readLog('b').split('waiting').length - 1, 1);
     await cutPower();
     assert.deepEqual(await read('one'), [{ waiting: 2 }]);
+  });
+
+  it('is on two of five nodes, for which a report is encoded once', async () => {
+    const five = [...names, 'd', 'e'];
+    await begin(five);
+    await start(five.slice(3));
+    await cluster.pass(7000);
+    const device = fleet.connect('a', 'p/one');
+    await report(device, { early: 1 });
+    await cluster.pass(3000);
+    const encode = mock.method(DirectoryWire.prototype, 'encode');
+    await report(device, { level: 1 });
+    encode.mock.restore();
+    const encoded = encode.mock.calls.filter(({ arguments: [value] }) => JSON.stringify(value).includes('level'));
+    assert.deepEqual([encoded.length, five.filter((name) => readLog(name).includes('level'))], [1, ['b', 'c']]);
   });
 
   it('stays on its node while all answers become slow, because another one would need all values', async () => {

@@ -8,7 +8,7 @@ import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { encodeUpdates } from './held-updates.js';
+import { type EncodedUpdates, encodeUpdates } from './held-updates.js';
 import type { BackupUpdates, HeldValues } from './held-values.js';
 import type { DeviceMarks } from './update-origin.js';
 import { devicesPerBatch } from './value-log.js';
@@ -44,7 +44,17 @@ const retryMs = 100;
 /** A node that did not answer is not asked for this time, unless no other one is left. */
 const avoidMs = 10_000;
 
-type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'>;
+type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'> & {
+  /** Set by the first call that needs it. */
+  encoded?: EncodedUpdates;
+};
+
+/** The calls of a round to each backup. With `isWhole`, they have all that it must hold. */
+interface Batches {
+  readonly calls: number;
+  readonly isWhole: boolean;
+  readonly get: (at: number) => Changes;
+}
 
 /** How a round asks one node. */
 interface Request {
@@ -209,7 +219,13 @@ export class ValueBackups {
       const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
       const usesOwnDisk = nodes.includes(self.name);
       const requests = nodes.map((node) => ({ node, skipsSync: usesOwnDisk && node !== self.name, timeoutMs }));
-      const answered = await Promise.all(requests.map((request) => this.#sendTo(request, names, isNew)));
+      const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isNew ? 1 : 0);
+      const collect = (at: number): Changes =>
+        this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
+      // The first calls to all backups begin together, and most rounds have no other. So these share their work.
+      let first: Changes | undefined;
+      const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
+      const answered = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
       const isCovered = !answered.includes(false);
       this.#backups = isCovered || !usesOwnDisk ? backups.filter((_, at) => answered[at]) : [];
       this.hasBackup = isCovered && (nodes[0] !== self.name || members.size <= 1);
@@ -253,25 +269,24 @@ export class ValueBackups {
 
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
-    const given = { node: self.name, epoch: self.epoch, ...updates, round: this.#round, endsEarlier, skipsSync };
+    const { news, stored } = updates;
+    const given = { node: self.name, epoch: self.epoch, news, stored, round: this.#round, endsEarlier, skipsSync };
     const isEarlier = this.#rpc
       .instances(backupContract)
       .some((one) => one.node === node && !('holdEncoded' in one.service.methods));
     if (isEarlier) return this.#client.hold(given, { node, timeoutMs });
-    const encoded = { ...given, news: encodeUpdates(this.held.wire, updates.news) };
+    const encoded = { ...given, news: (updates.encoded ??= encodeUpdates(this.held.wire, news)) };
     if (node !== self.name) return this.#client.holdEncoded(encoded, { node, timeoutMs });
     return within(clock, timeoutMs, this.held.hold(encoded), 'no sync of latest values');
   }
 
-  /** With `isWhole`, the names are all that the node must hold. */
-  async #sendTo(request: Request, names: readonly string[], isWhole: boolean): Promise<boolean> {
+  async #sendTo(request: Request, { calls, isWhole, get }: Batches): Promise<boolean> {
     const { clock } = this.#context;
     const { node, skipsSync } = request;
-    const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isWhole ? 1 : 0);
     this.#asked.set(this.#nameOf(node), node);
     try {
       for (let at = 1; at <= calls; at += 1) {
-        const updates = this.#collect(names.slice((at - 1) * devicesPerBatch, at * devicesPerBatch));
+        const updates = get(at - 1);
         const sentMs = clock.now();
         await this.#call(request, updates, isWhole && at === calls);
         this.#timeout.answered(sentMs);
