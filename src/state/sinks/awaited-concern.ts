@@ -31,9 +31,14 @@ export function explainSilence(
   }
   const away = nodes.filter((node) => !running.includes(node));
   const start = away.length === 0 ? '' : ` Start the nodes that are away (${away.join(', ')}).`;
+  // A rule answers only when its outputs are stored.
+  const first =
+    sink.kind === 'rule'
+      ? 'If it writes to a stream or bridge, see whether that one is full. Otherwise check'
+      : 'Check';
   return {
     cause: 'it does not answer in time',
-    remedy: `Check the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then go on by themselves.`,
+    remedy: `${first} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then go on by themselves.`,
     isAway: false,
   };
 }

@@ -219,6 +219,13 @@ describe('a tenant whose rules have stuck outputs', () => {
       await expectCause(/steps for stream full at-risk: .* is full/, () => site.plant.apply(toStream(1000)));
     });
 
+    it('and the operator is not only sent to the disk for a rule that waits for a full stream', async () => {
+      await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+      await send('in', 10);
+      await site.plant.pass(12_000);
+      assert.match(await readStatus('root'), /does not answer in time.*see whether that one is full/s);
+    });
+
     it('if the stream of its topics is full', async () => {
       await start(toStream(1, ', topics: [/mqtt/in]'));
       await send('in', 10);
