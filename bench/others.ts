@@ -76,7 +76,8 @@ export const others: readonly Other[] = [
   },
   {
     name: 'tenants',
-    summary: 'the delay of the MQTT messages of one tenant while another one floods the broker, and the longest turn with 150 rules',
+    summary:
+      'the delay of the MQTT messages of one tenant while another one floods the broker, and the longest turn with 150 rules',
     smoke: true,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/tenants/main.ts', args),
