@@ -470,9 +470,18 @@ export class NodeSinks implements Sinks, SinkDirectory {
       return this.#streams !== undefined;
     }
     if (this.#list.backlogs.has(id)) return answerWith(this.#backlogs?.send(id, delivery, isOnBeat), answer);
-    const { event, key } = delivery;
+    return this.#sendDirectly({ sink, group: sink.group }, delivery, isFirst, answer);
+  }
+
+  #sendDirectly(
+    { sink, group }: { readonly sink: SinkEntry; readonly group: string },
+    { event, key }: Delivery,
+    isFirst: boolean,
+    answer: SinkAnswer,
+  ): boolean {
+    const id = this.#idOf(sink);
     const own = this.#own.find(id);
-    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, event.topic, key);
+    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, group, event.topic, key);
     if (node === undefined && own === undefined) return false;
     const isOwn = isFirst && node === undefined && this.#eventIds.isOwn(event.id);
     const tenant = findBusTenant(event.topic);

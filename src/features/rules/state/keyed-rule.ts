@@ -162,8 +162,6 @@ export class KeyedRule {
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
-    const refusal = isAway || id === undefined ? undefined : this.#findEarlyRefusal(slot, id, event);
-    if (refusal !== undefined) return Promise.reject(refusal);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn, !isAway);
     }
@@ -318,6 +316,8 @@ export class KeyedRule {
   }
 
   #forward(index: number, taken: ForwardedEvent, mayAsk: boolean, isServed: boolean): Promise<void> | undefined {
+    const refusal = isServed ? this.#findEarlyRefusal(index, taken) : undefined;
+    if (refusal !== undefined) return Promise.reject(refusal);
     if (mayAsk && this.state.mayJudge && this.#questions !== undefined) {
       return this.#questions.add(index, taken, isServed);
     }
@@ -507,9 +507,10 @@ export class KeyedRule {
    * The call to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second. An event that is stored
    * already, or follows others of its slot, takes that way all the same.
    */
-  #findEarlyRefusal(slot: OwnedSlot, id: string, { headers }: RuleEvent): ClusterError | undefined {
-    if (this.#deps.quota === undefined || this.#forwarder.isBusy(slot.index)) return undefined;
-    return slot.seen?.findRecord(id) === undefined ? this.#findLimit(findFillMax(headers)) : undefined;
+  #findEarlyRefusal(index: number, { id, event }: ForwardedEvent): ClusterError | undefined {
+    if (id === undefined || this.#deps.quota === undefined || this.#forwarder.isBusy(index)) return undefined;
+    const isStored = this.#slots.get(index)?.seen?.findRecord(id) !== undefined;
+    return isStored ? undefined : this.#findLimit(findFillMax(event.headers));
   }
 
   #findLimit(fillMax: number): ClusterError | undefined {
