@@ -104,6 +104,18 @@ describe('a tenant whose rules have stuck outputs', () => {
     assert.equal(countAcks(), 10);
   });
 
+  it('acknowledges the repetition of a stored event also at its limit', async () => {
+    await start(toRule('r', 'from: /mqtt/in, alarm: { raise: value > 0 }'));
+    const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
+    const kinds: string[] = [];
+    for (const id of ['stored', 'stored', 'new']) {
+      void sinks.keep(`${busRootOf('acme')}/mqtt/in`, 1, { id }).then(({ kind }) => kinds.push(`${id} ${kind}`));
+      await site.plant.pass(1000);
+      quota.outputs.bytes += quota.outputs.bytesMax;
+    }
+    assert.deepEqual(kinds, ['stored kept', 'stored kept']);
+  });
+
   describe('and many of them', () => {
     /** Stands for the outputs of many other rules. */
     const others = 20_000;
