@@ -11,8 +11,8 @@ export interface Live<T> {
  * yet then keeps every later object alive.
  */
 export class LiveList<T extends Live<T>> {
-  #first: T | undefined;
-  #last: T | undefined;
+  #newest: T | undefined;
+  #oldest: T | undefined;
   #size = 0;
 
   get size(): number {
@@ -20,22 +20,22 @@ export class LiveList<T extends Live<T>> {
   }
 
   get newest(): T | undefined {
-    return this.#first;
+    return this.#newest;
   }
 
   /** `livePrevious` leads from it to the newer ones. */
   get oldest(): T | undefined {
-    return this.#last;
+    return this.#oldest;
   }
 
   /** Adds an item. Does nothing when the list has it already. */
   add(item: T): void {
     if (item.isLive) return;
     item.isLive = true;
-    item.liveNext = this.#first;
-    if (this.#first === undefined) this.#last = item;
-    else this.#first.livePrevious = item;
-    this.#first = item;
+    item.liveNext = this.#newest;
+    if (this.#newest === undefined) this.#oldest = item;
+    else this.#newest.livePrevious = item;
+    this.#newest = item;
     this.#size += 1;
   }
 
@@ -43,9 +43,9 @@ export class LiveList<T extends Live<T>> {
   delete(item: T): void {
     if (!item.isLive) return;
     const { liveNext, livePrevious } = item;
-    if (livePrevious === undefined) this.#first = liveNext;
+    if (livePrevious === undefined) this.#newest = liveNext;
     else livePrevious.liveNext = liveNext;
-    if (liveNext === undefined) this.#last = livePrevious;
+    if (liveNext === undefined) this.#oldest = livePrevious;
     else liveNext.livePrevious = livePrevious;
     item.liveNext = undefined;
     item.livePrevious = undefined;
@@ -54,13 +54,13 @@ export class LiveList<T extends Live<T>> {
   }
 
   clear(): void {
-    while (this.#last !== undefined) this.delete(this.#last);
+    while (this.#oldest !== undefined) this.delete(this.#oldest);
   }
 
   /** A copy of the list, oldest first. */
   all(): T[] {
     const items: T[] = [];
-    for (let item = this.#last; item !== undefined; item = item.livePrevious) items.push(item);
+    for (let item = this.#oldest; item !== undefined; item = item.livePrevious) items.push(item);
     return items;
   }
 }
