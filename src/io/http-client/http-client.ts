@@ -177,10 +177,7 @@ export function urlToRequest(
 /** Some servers refuse a request without these. */
 const usualHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
 
-/**
- * The option `signal` and `for await` both use `stream.finished`. On Node.js 24 that binds its callback to the async context, by an object in the old
- * heap. It would keep the whole request alive until a full garbage collection.
- */
+/** The option `signal` and `for await` both use `stream.finished`. With it, Node.js 24 keeps a finished request until a full garbage collection. */
 function destroyOnAbort(request: http.ClientRequest, signal: AbortSignal): void {
   request.once(
     'close',

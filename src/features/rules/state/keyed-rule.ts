@@ -504,8 +504,8 @@ export class KeyedRule {
   }
 
   /**
-   * The call to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second. An event that is stored
-   * already, or follows others of its slot, takes that way all the same.
+   * The call to the owner ends with a write, also for a refusal, and a tenant at its limit refuses thousands of events a second. Two kinds of events
+   * are left to the owner: one that is stored already, which it acknowledges, and one behind others of its slot, which must keep its order.
    */
   #findEarlyRefusal(index: number, { id, event }: ForwardedEvent): ClusterError | undefined {
     if (id === undefined || this.#deps.quota === undefined || this.#forwarder.isBusy(index)) return undefined;
