@@ -83,7 +83,9 @@ class SharedListener implements AbortHandler {
 
   delete(listener: AbortListener): void {
     this.#listeners.delete(listener);
-    if (this.#listeners.size === 0) this.#signal.removeEventListener('abort', this);
+    if (this.#listeners.size > 0) return;
+    this.#signal.removeEventListener('abort', this);
+    sharedListeners.delete(this.#signal);
   }
 
   handleEvent(): void {
@@ -97,5 +99,5 @@ class SharedListener implements AbortHandler {
   }
 }
 
-/** A key that is collected takes its value along, although the value refers to it. */
+/** Only a full garbage collection frees an entry whose value refers to its key, so an entry ends with its last listener. */
 const sharedListeners = new WeakMap<AbortSource, SharedListener>();

@@ -13,6 +13,18 @@ describe('core/abort-listener', () => {
     listeners[0]?.stop();
   });
 
+  it('calls one that begins after all earlier ones have stopped', () => {
+    const abort = new AbortController();
+    const [early, late] = [new AbortListener(abort.signal), new AbortListener(abort.signal)];
+    const seen: string[] = [];
+    early.start(() => seen.push('early'));
+    early.stop();
+    late.start(() => seen.push('late'));
+    early.stop();
+    abort.abort();
+    assert.deepEqual(seen, ['late']);
+  });
+
   it('calls each one once, in order, and not those that an earlier one stopped', () => {
     const abort = new AbortController();
     const seen: string[] = [];
