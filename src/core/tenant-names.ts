@@ -40,7 +40,9 @@ export function busRootOf(tenant: string | undefined): string {
 
 /** The tenant of a topic on the bus; `undefined` if it belongs to none. */
 export function findBusTenant(topic: string): string | undefined {
-  return topic.startsWith('/$tenant/') ? topic.split('/', 3)[2] : undefined;
+  if (!topic.startsWith('/$tenant/')) return undefined;
+  const end = topic.indexOf('/', '/$tenant/'.length);
+  return topic.slice('/$tenant/'.length, end < 0 ? undefined : end);
 }
 
 /** What stands before all MQTT topics of tenants. No wildcard matches its `$`. */

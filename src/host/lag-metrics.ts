@@ -23,12 +23,14 @@ export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<rea
     lagMetrics.oldest.in(metrics, { kind, name }).set(oldestMs / 1000);
   };
   const show = (lags: readonly Lag[]): void => {
+    const next = isStopped ? [] : lags;
     for (const { kind, name } of shown) {
+      if (next.some((lag) => lag.name === name && lag.kind === kind)) continue;
       // Some metrics cannot forget a series.
       set({ kind, name, waiting: 0, oldestMs: 0 });
       for (const metric of Object.values(lagMetrics)) metrics.forget?.(metric.name, { kind, name });
     }
-    shown = isStopped ? [] : lags;
+    shown = next;
     for (const lag of shown) set(lag);
   };
   const cancel = onGrid(clock, periodMs, () => void list().then(show));

@@ -65,7 +65,8 @@ export class KeyMemory {
   }
 
   onWritten(slot: object): void {
-    this.hold(slot, -this.#of(slot).decodedBytes);
+    const bytes = this.#decodedBytes === 0 ? 0 : (this.#slots.get(slot)?.decodedBytes ?? 0);
+    if (bytes > 0) this.hold(slot, -bytes);
   }
 
   unload(slot: object): void {
