@@ -19,6 +19,9 @@ export const remoteDeliveriesMax = 2000;
 /** A delivery that waits for its acknowledgement counts as this many, because it has promises and an id. */
 export const keptDeliveryWeight = 10;
 
+/** The work of a timer counts as this many deliveries. */
+const timedWeight = 5;
+
 /** A node that answers nothing, or a rule that gets no steps, holds the senders back for this long. Then they get another turn. */
 const waitMsMax = 1000;
 
@@ -143,6 +146,21 @@ export class TenantTurns {
     if (works === undefined && !this.isFull(tenant)) return work();
     if (works === undefined) this.#works.set(tenant, (works = new BoundedQueue(Infinity)));
     works.push(work);
+  }
+
+  /** Makes the work of a timer wait like that of `run`. A tenant can have hundreds that are due together. Calls while it waits add nothing. */
+  toTimedWork(tenant: string, work: () => void): () => void {
+    let isWaiting = false;
+    const begin = (): void => {
+      isWaiting = false;
+      this.count(tenant, timedWeight);
+      work();
+    };
+    return () => {
+      if (isWaiting) return;
+      isWaiting = true;
+      this.run(tenant, begin);
+    };
   }
 
   /** Like `run`, for work that follows a promise. It is counted as this number of deliveries. */

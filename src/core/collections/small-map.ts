@@ -1,5 +1,5 @@
 /**
- * A map for tables of which each client has its own, and which mostly have one entry or none. A `Map` takes 184 bytes also when it is empty, and
+ * A map for tables of which each client or slot has its own, and which mostly have one entry or none. A `Map` takes 184 bytes also when it is empty, and
  * this one takes 48 until it gets a second entry. Keys are compared by `===`. A walk need not see the entries that are added meanwhile.
  */
 export class SmallMap<Key extends object | string | number, Value extends object | number | true> {

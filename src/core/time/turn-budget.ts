@@ -1,4 +1,5 @@
 import type { Clock } from '../clock.js';
+import { BoundedQueue } from '../collections/bounded-queue.js';
 import { endTurnWith } from './slices.js';
 
 interface Waiting {
@@ -10,7 +11,7 @@ interface Waiting {
 export class TurnBudget {
   readonly #clock: Clock;
   readonly #costPerTurn: number;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new BoundedQueue<Waiting>(Infinity);
   #waitingCost = 0;
   #spent = 0;
 
@@ -35,7 +36,7 @@ export class TurnBudget {
     this.#waitingCost += cost;
     // An async function begins at once, and turns an error into a rejection.
     const run = async (): Promise<Result> => work();
-    return new Promise((resolve) => void this.#waiting.add({ cost, begin: () => resolve(run()) }));
+    return new Promise((resolve) => void this.#waiting.push({ cost, begin: () => resolve(run()) }));
   }
 
   #spend(cost: number): void {
@@ -45,9 +46,9 @@ export class TurnBudget {
 
   readonly #renew = (): void => {
     this.#spent = 0;
-    for (const next of this.#waiting) {
-      if (this.#spent >= this.#costPerTurn) return;
-      this.#waiting.delete(next);
+    while (this.#spent < this.#costPerTurn) {
+      const next = this.#waiting.shift();
+      if (next === undefined) return;
       this.#waitingCost -= next.cost;
       this.#spend(next.cost);
       next.begin();

@@ -27,6 +27,7 @@ import { messageToHeapBytes } from './quota/heap-bytes.js';
 import { OpenEvents } from './quota/open-events.js';
 import { stuckAfterMs } from './quota/stuck-work.js';
 import { TenantQuota } from './quota/tenant-quota.js';
+import { tenantRequestsOf } from './quota/tenant-requests.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
 import { stateKeyOf } from './state/alarm-topic.js';
 import { AlarmEnds } from './state/end-alarms.js';
@@ -411,6 +412,7 @@ export class RunningRule {
       ...parts,
       cluster,
       quota: this.#quota,
+      hasWaitingRequest: () => tenantRequestsOf(this.#deps.clock).hasWaiting(this.#cancel),
       scheduler: this.#gate?.scheduler,
       createOutputs: this.#createOutputs,
     };

@@ -57,8 +57,8 @@ export interface SinkQueueDeps {
   readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
-  /** Calls `done` when the attempts so far have had the turn of their tenant. Until then the queue repeats nothing. */
-  readonly afterAttempts?: (done: () => void) => void;
+  /** See `TenantTurns.toTimedWork`. A tick waits behind the attempts so far, so the queue repeats nothing while its last repetitions wait. */
+  readonly toTimedWork?: (tick: () => void) => () => void;
   /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
@@ -116,6 +116,7 @@ const tickRepetitions = { min: 1024, max: 4096 };
 /** Brings events to one sink. After a failure they wait, and are sent again in their order. */
 export class SinkQueue {
   readonly #deps: SinkQueueDeps;
+  readonly #onTimer: () => void;
   readonly #open = new LiveList<Delivery>();
   #unsentCount = 0;
   /** No open event has an earlier deadline. */
@@ -131,7 +132,6 @@ export class SinkQueue {
   /** When a tick last saw an event that waits. */
   #waitedAtMs = 0;
   #resendAtMs = 0;
-  #awaitsTurn = false;
   /** An event that shows how long all of them wait. A sink that is only too slow has successes, so `#stuckSinceMs` says nothing about it. */
   #sample: Delivery | undefined;
   #sampleSinceMs: number | undefined;
@@ -146,6 +146,8 @@ export class SinkQueue {
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
+    const tick = (): void => (this.#cancelTimer === undefined ? undefined : this.#tick());
+    this.#onTimer = deps.toTimedWork?.(tick) ?? tick;
   }
 
   /** With `later`, it is sent together with others. */
@@ -158,7 +160,7 @@ export class SinkQueue {
     }
     this.#open.add(delivery);
     this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
-    this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
+    this.#cancelTimer ??= onGrid(clock, retryMs, this.#onTimer);
     this.#held.push(delivery);
     delivery.hasWaited = later !== undefined;
     if (later === undefined) this.#sendHeld();
@@ -174,6 +176,7 @@ export class SinkQueue {
   /** Ends all deliveries. Without an error, the sink was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     this.#endTrouble();
     for (const delivery of this.#open.all()) this.#finish(delivery, error);
   }
@@ -305,7 +308,7 @@ export class SinkQueue {
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     this.#checkSample(nowMs);
     if (nowMs >= this.#untilMs) this.#endLate(nowMs);
-    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#repeat(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs) this.#repeat(nowMs);
   }
 
   #endLate(nowMs: number): void {
@@ -350,8 +353,6 @@ export class SinkQueue {
   #planResend(sentCount: number, nowMs: number): void {
     const isStalled = this.#deps.hasWindow === true && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
-    this.#awaitsTurn = this.#deps.afterAttempts !== undefined;
-    this.#deps.afterAttempts?.(() => (this.#awaitsTurn = false));
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

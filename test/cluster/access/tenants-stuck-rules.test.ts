@@ -5,10 +5,13 @@ import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
 import { must } from '../../../src/core/assert.js';
 import { Pending } from '../../../src/core/pending.js';
 import { busRootOf } from '../../../src/core/tenant-names.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
 import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
 import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
+import { serverRequestsMax } from '../../../src/features/rules/quota/tenant-requests.js';
+import { RuleMonitor } from '../../../src/features/rules/rule-monitor.js';
 import { EventForwarder } from '../../../src/features/rules/state/event-forwarder.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
@@ -90,6 +93,54 @@ describe('a tenant whose rules have stuck outputs', () => {
     hanging.resolve();
     await site.plant.pass(2000);
     assert.equal(quota.outputs.bytes, 0);
+  });
+
+  describe('and more requests than a server may get', () => {
+    const ruleCount = 10;
+
+    /** Each rule gets 180 events. */
+    async function overload(answerMs: number): Promise<{ begun: number; answered: number; waitingMax: number }> {
+      const fields = "from: /mqtt/in, http: { url: 'http://one.test/', timeout: 60s }, to: /out";
+      const rules = numbers(ruleCount).map((index) => toRule(`r${index}`, fields));
+      await start("{ kind: tenant, name: acme, allowedOrigins: ['http://one.test'] }", ...rules);
+      const counts = { begun: 0, answered: 0, waitingMax: 0 };
+      site.node.bus.subscribe(`${busRootOf('acme')}/out`, () => void (counts.begun += 1));
+      mock.method(actionServicesOf(site.node), 'fetch', async () => {
+        await sleep(site.node.parts.clock, answerMs);
+        counts.waitingMax = Math.max(counts.waitingMax, counts.begun - counts.answered - serverRequestsMax);
+        counts.answered += 1;
+        return { status: 200, body: '' };
+      });
+      for (let left = 3; left > 0; left -= 1) await send('in', 60);
+      await site.plant.pass(8000);
+      return counts;
+    }
+
+    it('begins an output only when the server soon has a place for it', async () => {
+      const { answered, waitingMax } = await overload(500);
+      assert.equal(answered, 180 * ruleCount);
+      assert.ok(waitingMax <= 10 * ruleCount, `${waitingMax} requests have waited`);
+    });
+
+    it('goes on with the other actions while the server is silent', async () => {
+      assert.deepEqual(await overload(50_000), { begun: 180 * ruleCount, answered: 0, waitingMax: 0 });
+    });
+  });
+
+  it('ends the timers of its many rules over several turns', async () => {
+    const fields = 'from: /mqtt/in, alarm: { raise: value > 0, for: 2s }';
+    await start(...numbers(120).map((index) => toRule(`r${index}`, fields)));
+    site.node.bus.publish(`${busRootOf('acme')}/mqtt/in`, 1);
+    await site.plant.pass(1000);
+    let [firedCount, inTurn, turnMax] = [0, 0, 0];
+    mock.method(RuleMonitor.prototype, 'fired', () => {
+      if (inTurn === 0) site.node.parts.clock.afterTurn(() => (inTurn = 0));
+      turnMax = Math.max(turnMax, (inTurn += 1));
+      firedCount += 1;
+    });
+    await site.plant.pass(3000);
+    assert.equal(firedCount, 120);
+    assert.ok(turnMax <= 60, `${turnMax} alarms in one turn`);
   });
 
   it('refuses further events at its limit without a write, and takes them when it has capacity', async () => {

@@ -1,6 +1,7 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
+import { type Live, LiveList } from '../../../core/collections/live-list.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { perClock } from '../../../core/time/per-clock.js';
 import { waitFor } from '../../../core/time/waiting.js';
@@ -13,6 +14,8 @@ export const serverRequestsMax = 256;
 export const ruleRequestsMin = 2;
 /** To begin a request, or to go on with its answer, takes as long as this number of deliveries. */
 const requestWeight = 20;
+/** A server that has not answered for this long is silent. */
+const silentMs = 1000;
 
 /** A request that needs a place. */
 export interface LimitedRequest {
@@ -27,16 +30,31 @@ interface Requests {
   openCount: number;
   /** Its last answer, or else the first request. */
   silentSinceMs: number;
-  /** Only for a rule: the longest timeout of its requests. */
+}
+
+interface RuleRequests extends Requests {
+  /** The longest timeout of its requests. */
   timeoutMs: number;
-  /** Each gives its request a place. */
-  readonly waiting: Set<() => void>;
+  readonly waiting: WaitingRequest[];
 }
 
 interface Server extends Requests {
   readonly tenant: string;
   readonly origin: string;
-  readonly rules: Map<CancelToken, Requests>;
+  readonly rules: Map<CancelToken, RuleRequests>;
+  readonly waiting: LiveList<WaitingRequest>;
+}
+
+class WaitingRequest implements Live<WaitingRequest> {
+  readonly rule: RuleRequests;
+  wake: (() => void) | undefined = undefined;
+  liveNext: WaitingRequest | undefined = undefined;
+  livePrevious: WaitingRequest | undefined = undefined;
+  isLive = false;
+
+  constructor(rule: RuleRequests) {
+    this.rule = rule;
+  }
 }
 
 /**
@@ -47,6 +65,8 @@ export class TenantRequests {
   readonly #clock: Clock;
   /** By tenant and origin. */
   readonly #servers = new Map<string, Server>();
+  /** Those for which requests wait. */
+  readonly #fullServers = new Set<Server>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -56,8 +76,14 @@ export class TenantRequests {
   async run<Answer>(tenant: string, request: LimitedRequest, send: () => Promise<Answer>): Promise<Answer> {
     const { origin, cancel } = request;
     const key = `${tenant} ${origin}`;
-    const server: Server = this.#servers.get(key) ?? { tenant, origin, rules: new Map(), ...this.#createRequests() };
-    const rule = server.rules.get(cancel) ?? this.#createRequests();
+    const server: Server = this.#servers.get(key) ?? {
+      ...this.#createRequests(),
+      tenant,
+      origin,
+      rules: new Map(),
+      waiting: new LiveList(),
+    };
+    const rule = server.rules.get(cancel) ?? { ...this.#createRequests(), timeoutMs: 0, waiting: [] };
     this.#servers.set(key, server);
     server.rules.set(cancel, rule);
     // A new version of the rule may have a shorter timeout, but must wait until the requests of the old version free their places.
@@ -76,12 +102,20 @@ export class TenantRequests {
     } finally {
       if (isAnswered) server.silentSinceMs = rule.silentSinceMs = this.#clock.now();
       countOpen(server, rule, -1);
-      if (rule.openCount < ruleRequestsMin) admitFirst(rule);
-      if (server.openCount < serverRequestsMax) admitFirst(server);
+      if (rule.openCount < ruleRequestsMin) this.#admit(server, rule.waiting[0]);
+      if (server.openCount < serverRequestsMax) this.#admit(server, server.waiting.oldest);
       if (rule.openCount === 0) server.rules.delete(cancel);
       if (server.openCount === 0) this.#servers.delete(key);
       await this.#awaitTurn(tenant);
     }
+  }
+
+  /** True if a request of the rule waits for a place. A silent server does not count, because the other actions and the timeouts of a rule must go on. */
+  hasWaiting(cancel: CancelToken): boolean {
+    for (const { rules, silentSinceMs } of this.#fullServers) {
+      if ((rules.get(cancel)?.waiting.length ?? 0) > 0 && this.#clock.now() - silentSinceMs < silentMs) return true;
+    }
+    return false;
   }
 
   /** A warning for each server of the tenant that hangs for one of its rules. */
@@ -99,39 +133,44 @@ export class TenantRequests {
   }
 
   #createRequests(): Requests {
-    return { openCount: 0, silentSinceMs: this.#clock.now(), timeoutMs: 0, waiting: new Set() };
+    return { openCount: 0, silentSinceMs: this.#clock.now() };
   }
 
   /** An answer to another request begins the timeout again, because our own queue must not fail the requests to a server that works. */
-  async #waitForPlace(server: Server, rule: Requests, { origin, cancel }: LimitedRequest): Promise<void> {
+  async #waitForPlace(server: Server, rule: RuleRequests, { origin, cancel }: LimitedRequest): Promise<void> {
     const { timeoutMs } = rule;
     const clock = this.#clock;
-    let wake: (() => void) | undefined;
-    const leave = (): void => {
-      server.waiting.delete(enter);
-      rule.waiting.delete(enter);
-    };
-    const enter = (): void => {
-      leave();
-      countOpen(server, rule, 1);
-      wake?.();
-    };
-    const onPlace = (done: () => void): void => void (wake = done);
+    const waiting = new WaitingRequest(rule);
+    const onPlace = (done: () => void): void => void (waiting.wake = done);
     const onCancel = (done: () => void) => cancel.listen(done);
-    server.waiting.add(enter);
-    rule.waiting.add(enter);
+    server.waiting.add(waiting);
+    rule.waiting.push(waiting);
+    this.#fullServers.add(server);
     for (
       let restMs = timeoutMs;
       restMs > 0 && !cancel.cancelled;
       restMs = server.silentSinceMs + timeoutMs - clock.now()
     ) {
       await waitFor(clock, restMs, onPlace, onCancel);
-      if (!server.waiting.has(enter)) return;
+      if (!waiting.isLive) return;
     }
-    leave();
+    this.#endWait(server, waiting);
     await awaitTurnToGiveUp(clock);
     if (cancel.cancelled) throw new ClusterError('cancelled', 'the rule has stopped before it sent its request');
     throw new ClusterError('deadline-exceeded', `${origin} did not answer earlier requests within ${timeoutMs} ms`);
+  }
+
+  #admit(server: Server, waiting: WaitingRequest | undefined): void {
+    if (waiting === undefined) return;
+    this.#endWait(server, waiting);
+    countOpen(server, waiting.rule, 1);
+    waiting.wake?.();
+  }
+
+  #endWait(server: Server, waiting: WaitingRequest): void {
+    server.waiting.delete(waiting);
+    waiting.rule.waiting.splice(waiting.rule.waiting.indexOf(waiting), 1);
+    if (server.waiting.size === 0) this.#fullServers.delete(server);
   }
 
   #awaitTurn(tenant: string): Promise<void> {
@@ -145,9 +184,4 @@ export const tenantRequestsOf: (clock: Clock) => TenantRequests = perClock((cloc
 function countOpen(server: Requests, rule: Requests, change: number): void {
   server.openCount += change;
   rule.openCount += change;
-}
-
-function admitFirst({ waiting }: Requests): void {
-  const [enter] = waiting;
-  enter?.();
 }

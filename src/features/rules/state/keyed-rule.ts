@@ -406,7 +406,7 @@ export class KeyedRule {
     if (request[0] !== 'describe') this.#queue?.take(key, slot);
     const known = store.find(slot, key);
     if (request[0] === 'describe') {
-      const pending = [...slot.pending].filter((one) => one.key === key).length;
+      const pending = slot.pending.all().filter((one) => one.key === key).length;
       return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
     }
     if (request[2] !== undefined) {

@@ -2,6 +2,7 @@ import { must } from '../../../core/assert.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { endTurnWith } from '../../../core/time/slices.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -23,6 +24,8 @@ export interface OutboxDeps {
   readonly capacity: StateCapacity;
   /** The quota of a tenant. Outputs and timers wait while it is low. */
   readonly quota?: TenantQuota | undefined;
+  /** See `TenantRequests.hasWaiting`. Further outputs then wait here, where they take far less memory than as actions. */
+  readonly hasWaitingRequest?: (() => boolean) | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
   readonly outputScheduler?: RuleScheduler | undefined;
   readonly concurrencyMax: number;
@@ -45,6 +48,8 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput, al
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
 const pauseRetryMs = 2;
+/** The rule of a tenant begins so many actions that wait. Only the next turn shows whether their server has a place for them. */
+const begunAtOnce = 2;
 /** Running actions get more capacity than waiting ones, because a lack of it delays an output. */
 const begunFactor = 4;
 /** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no capacity. */
@@ -71,6 +76,7 @@ export class Outbox {
   #older: PendingOutput[] = [];
   #isStopped = false;
   #isRetryPlanned = false;
+  #isTurnPlanned = false;
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
@@ -151,7 +157,7 @@ export class Outbox {
   released(slot: OwnedSlot): void {
     this.delayed.release(slot);
     this.#size -= slot.pending.size;
-    for (const pending of slot.pending) {
+    for (const pending of slot.pending.all()) {
       this.#count(-pending.bytes);
       this.#dropOutput(pending);
     }
@@ -186,6 +192,9 @@ export class Outbox {
       hasEnded: false,
       isFirst: false,
       next: undefined,
+      liveNext: undefined,
+      livePrevious: undefined,
+      isLive: false,
     };
     slot.outputCount = Math.max(slot.outputCount, number + 1);
     slot.unconfirmed.push(pending);
@@ -216,10 +225,12 @@ export class Outbox {
   }
 
   #mustWait(): boolean {
-    const { quota, outputScheduler, isHeld } = this.#deps;
+    const { quota, outputScheduler, isHeld, hasWaitingRequest } = this.#deps;
     if (isHeld?.() === true || quota?.suspension.isOn === true) return true;
     if (outputScheduler !== undefined) return outputScheduler.isPausing;
-    return quota !== undefined && (quota.budget.isLowFor('work') || (this.#running.count > 0 && quota.hasBusySteps));
+    if (quota === undefined) return false;
+    if (quota.budget.isLowFor('work')) return true;
+    return this.#running.count > 0 && (quota.hasBusySteps || hasWaitingRequest?.() === true);
   }
 
   #runNext(): void {
@@ -228,7 +239,7 @@ export class Outbox {
 
   /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */
   readonly #runSome = (bytesMax: number): number => {
-    let bytes = 0;
+    let [bytes, begunCount] = [0, 0];
     while (this.#running.count < this.#deps.concurrencyMax && !this.#isStopped) {
       if (this.#begunBytes > begunFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
@@ -237,21 +248,40 @@ export class Outbox {
         this.#runLater();
         break;
       }
+      if (begunCount >= begunAtOnce && this.#deps.quota !== undefined) {
+        this.#runNextTurn();
+        break;
+      }
       if (pending.output instanceof Uint8Array) {
         if (bytes >= bytesMax && this.fill < slicedFillMax) break;
         bytes += pending.output.length;
       }
       this.#queue.shift();
       if (pending.slot.phase === 'released') continue;
-      this.#deps.outputScheduler?.beginEvent();
-      const outputs = this.#deps.createOutputs?.();
-      const output = this.#takeOutput(pending);
-      const running = this.#deps.run(outputs?.attach(output) ?? output);
-      if (running === undefined) this.#finishWhenKept(pending, outputs);
-      else void this.#await(pending, running, outputs);
+      if (this.#begin(pending)) begunCount += 1;
     }
     return bytes;
   };
+
+  /** Returns true if an action waits. */
+  #begin(pending: PendingOutput): boolean {
+    this.#deps.outputScheduler?.beginEvent();
+    const outputs = this.#deps.createOutputs?.();
+    const output = this.#takeOutput(pending);
+    const running = this.#deps.run(outputs?.attach(output) ?? output);
+    if (running === undefined) this.#finishWhenKept(pending, outputs);
+    else void this.#await(pending, running, outputs);
+    return running !== undefined;
+  }
+
+  #runNextTurn(): void {
+    if (this.#isTurnPlanned) return;
+    this.#isTurnPlanned = true;
+    endTurnWith(this.#deps.clock, () => {
+      this.#isTurnPlanned = false;
+      this.#runNext();
+    });
+  }
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;

@@ -1,3 +1,5 @@
+import { type Live, LiveList } from '../../../core/collections/live-list.js';
+import { SmallMap } from '../../../core/collections/small-map.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { SlotChange } from './rule-role.js';
@@ -5,7 +7,7 @@ import type { SeenIds } from './seen-ids.js';
 import { UnconfirmedKeys } from './unconfirmed-keys.js';
 
 /** An output whose actions have not ended. */
-export interface PendingOutput {
+export interface PendingOutput extends Live<PendingOutput> {
   readonly slot: OwnedSlot;
   readonly key: string;
   /** Later outputs of a slot have higher numbers. */
@@ -25,7 +27,7 @@ export interface PendingOutput {
   next: PendingOutput | undefined;
 }
 
-/** What a rule has in memory of a slot, for as long as this node owns it without a break. */
+/** What a rule has in memory of a slot, for as long as this node owns it without a break. A node has thousands, and most are empty. */
 export class OwnedSlot {
   readonly index: number;
   /** Stands for this object where that must not stay in memory. */
@@ -48,20 +50,20 @@ export class OwnedSlot {
   changed: Map<string, KeyState> = new Map();
   readonly unconfirmedKeys: UnconfirmedKeys = new UnconfirmedKeys();
   /** The last use of stored keys, where an event has changed nothing else. It decides which key is forgotten first. */
-  readonly usedMs: Map<string, number> = new Map();
+  readonly usedMs: SmallMap<string, number> = new SmallMap();
   /** The same for questions. It is kept apart because no event counts before the last use of its key, and a question must not delay one. */
-  readonly askedMs: Map<string, number> = new Map();
+  readonly askedMs: SmallMap<string, number> = new SmallMap();
   /** Other changes for the next write. */
   changes: SlotChange[] = [];
   /** The outputs that the confirmation of the next write releases. */
   unconfirmed: PendingOutput[] = [];
-  readonly pending: Set<PendingOutput> = new Set();
+  readonly pending: LiveList<PendingOutput> = new LiveList();
   /** The last confirmed one of them for each key. */
-  readonly lastOutputs: Map<string, PendingOutput> = new Map();
+  readonly lastOutputs: SmallMap<string, PendingOutput> = new SmallMap();
   /** The keys with an active alarm. */
   readonly alarms: Set<string> = new Set();
   /** The sizes of the records above `smallRecordBytes`. */
-  readonly largeKeys: Map<string, number> = new Map();
+  readonly largeKeys: SmallMap<string, number> = new SmallMap();
   /** Made by the first event with an id. */
   seen: SeenIds | undefined = undefined;
 

@@ -1,3 +1,4 @@
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
@@ -34,7 +35,7 @@ export interface RuleStateDeps
   extends
     KeyStoreDeps,
     Pick<RuleEffects, 'findMute' | 'findDevice'>,
-    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld'> {
+    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
@@ -98,7 +99,11 @@ export class RuleState {
       findMute: deps.findMute,
       findDevice: deps.findDevice,
     };
-    this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
+    const wake = (): void => NodeTurn.of(deps.clock).due.begin(this.#wakeSome);
+    this.time = new RuleTime(
+      deps.clock,
+      deps.quota ? tenantTurnsOf(deps.clock).toTimedWork(deps.quota.budget.tenant, wake) : wake,
+    );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.readings = new NewestReadings(plan.name, deps.keysMax, deps.quota);
     this.outbox = new Outbox({ ...deps, finished: () => this.planWrite(), added: () => this.#planCommit() });
@@ -128,7 +133,7 @@ export class RuleState {
   /** For how long the oldest output has waited at this node. */
   findOldestMs(): number {
     const { slots, clock } = this.#deps;
-    const times = Array.from(slots.values(), ({ pending }) => pending.values().next().value?.sinceMs ?? Infinity);
+    const times = Array.from(slots.values(), ({ pending }) => pending.oldest?.sinceMs ?? Infinity);
     return Math.max(0, clock.now() - Math.min(...times));
   }
 
