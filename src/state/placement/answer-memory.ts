@@ -4,7 +4,8 @@
  *
  *     answers     for each, the oldest first: text caller, varint number, varint wall time of its end, block answer
  */
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { BytePool } from '../../core/byte-pool.js';
+import { ByteReader } from '../../core/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { cautiousMs } from '../../core/time/cautious-time.js';
 import { valueBytesMax } from './machine/placement-wire.js';
@@ -115,15 +116,17 @@ function readAnswers(value: Uint8Array | undefined): KeptAnswer[] {
 function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
   let bytes = 0;
   const lastDropped = answers.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
-  const writer = new ByteWriter();
+  const writer = pool.begin(Math.min(bytes, valueBytesMax));
   for (const { caller, number, untilMs, answer } of answers.slice(lastDropped + 1)) {
     writer.text(caller);
     writer.varint(number);
     writer.varint(untilMs);
     writer.block(answer);
   }
-  return writer.view();
+  return pool.end();
 }
+
+const pool = new BytePool();
 
 /** Answers that are kept for each record. */
 const answersMax = 4096;

@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../../core/bytes.js';
+import { BytePool } from '../../../core/byte-pool.js';
 import { Pending } from '../../../core/pending.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -190,10 +190,12 @@ export class ChangeQuestions {
   }
 }
 
+const pool = new BytePool();
+
 function joinEvents(events: readonly Asked[]): Uint8Array {
-  const writer = new ByteWriter();
+  const writer = pool.begin(events.reduce((sum, { bytes }) => sum + bytes.length + 8, 0));
   for (const { bytes } of events) writer.block(bytes);
-  return writer.view();
+  return pool.end();
 }
 
 /** A rule notes its variables in the event. */

@@ -1,5 +1,6 @@
 /** How a role lies in the state store. `docs/reference/formats.md` describes the tables. */
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { BytePool } from '../../../core/byte-pool.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { nodeNameBytesMax } from '../../../core/limits.js';
 import { headTableOf } from '../api/stored-roles.js';
@@ -99,12 +100,13 @@ export class StoredFormat {
 
   /** The value of a shared record is not part of it. */
   writeRecord(record: StoredRecord, isShared: boolean): Uint8Array {
-    const writer = this.#begin();
+    const value = isShared ? emptyBytes : record.value;
+    const writer = records.begin(recordHeadBytesMax + value.length);
     writer.u8(isShared ? 1 : 0);
     writeTerm(writer, record.term);
     writer.varint(record.number);
-    if (!isShared) writer.bytes(record.value);
-    return writer.take();
+    writer.bytes(value);
+    return records.end();
   }
 
   isShared(record: Uint8Array | undefined): boolean {
@@ -130,3 +132,7 @@ export class StoredFormat {
 }
 
 const storedVersion = 1;
+
+/** The state store copies each record. While V8 collects garbage, each new buffer would make it work for milliseconds. */
+const records = new BytePool();
+const recordHeadBytesMax = 3 * nodeNameBytesMax + 64;
