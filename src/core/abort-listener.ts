@@ -67,17 +67,17 @@ export class AbortListener implements Live<AbortListener> {
   }
 }
 
-/** The one event listener of a signal. It is removed while nobody listens, so that it never keeps a signal alive. */
+/** The one event listener of a signal. It ends with its last listener, because only a full garbage collection frees a weak entry whose value refers to its key. */
 class SharedListener implements AbortHandler {
   readonly #signal: AbortSource;
   readonly #listeners = new LiveList<AbortListener>();
 
   constructor(signal: AbortSource) {
     this.#signal = signal;
+    signal.addEventListener('abort', this);
   }
 
   add(listener: AbortListener): void {
-    if (this.#listeners.size === 0) this.#signal.addEventListener('abort', this);
     this.#listeners.add(listener);
   }
 
@@ -99,5 +99,4 @@ class SharedListener implements AbortHandler {
   }
 }
 
-/** Only a full garbage collection frees an entry whose value refers to its key, so an entry ends with its last listener. */
 const sharedListeners = new WeakMap<AbortSource, SharedListener>();

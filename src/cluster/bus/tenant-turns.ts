@@ -148,18 +148,22 @@ export class TenantTurns {
     works.push(work);
   }
 
-  /** Makes the work of a timer wait like that of `run`. A tenant can have hundreds that are due together. Calls while it waits add nothing. */
+  /**
+   * Makes the work of a timer wait like that of `run`, because a tenant can have hundreds that are due together. Calls while it waits add nothing. Timers
+   * have time slices of their own, so that they neither wait behind a backlog nor starve it.
+   */
   toTimedWork(tenant: string, work: () => void): () => void {
+    const name = `timers of ${tenant}`;
     let isWaiting = false;
     const begin = (): void => {
       isWaiting = false;
-      this.count(tenant, timedWeight);
+      this.count(name, timedWeight);
       work();
     };
     return () => {
       if (isWaiting) return;
       isWaiting = true;
-      this.run(tenant, begin);
+      this.run(name, begin);
     };
   }
 

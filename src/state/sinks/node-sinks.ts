@@ -435,6 +435,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         ofTenant: this.#countOf(tenant),
         hasWindow: sink.kind === 'rule',
         holdSenders: () => tenantTurnsOf(clock).holdSenders(tenant),
+        afterAttempts: (done: () => void) => tenantTurnsOf(clock).run(tenant, done),
         toTimedWork: (tick: () => void) => tenantTurnsOf(clock).toTimedWork(tenant, tick),
       }),
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),

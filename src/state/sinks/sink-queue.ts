@@ -57,7 +57,9 @@ export interface SinkQueueDeps {
   readonly ofTenant?: { count: number };
   /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
   readonly holdSenders?: () => () => void;
-  /** See `TenantTurns.toTimedWork`. A tick waits behind the attempts so far, so the queue repeats nothing while its last repetitions wait. */
+  /** Calls `done` when the attempts so far have had the turn of their tenant. Until then the queue repeats nothing. */
+  readonly afterAttempts?: (done: () => void) => void;
+  /** See `TenantTurns.toTimedWork`. */
   readonly toTimedWork?: (tick: () => void) => () => void;
   /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
@@ -132,6 +134,7 @@ export class SinkQueue {
   /** When a tick last saw an event that waits. */
   #waitedAtMs = 0;
   #resendAtMs = 0;
+  #awaitsTurn = false;
   /** An event that shows how long all of them wait. A sink that is only too slow has successes, so `#stuckSinceMs` says nothing about it. */
   #sample: Delivery | undefined;
   #sampleSinceMs: number | undefined;
@@ -146,7 +149,7 @@ export class SinkQueue {
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
-    const tick = (): void => (this.#cancelTimer === undefined ? undefined : this.#tick());
+    const tick = (): void => this.#tick();
     this.#onTimer = deps.toTimedWork?.(tick) ?? tick;
   }
 
@@ -176,7 +179,6 @@ export class SinkQueue {
   /** Ends all deliveries. Without an error, the sink was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
     this.#endTrouble();
     for (const delivery of this.#open.all()) this.#finish(delivery, error);
   }
@@ -308,7 +310,7 @@ export class SinkQueue {
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     this.#checkSample(nowMs);
     if (nowMs >= this.#untilMs) this.#endLate(nowMs);
-    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs) this.#repeat(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#repeat(nowMs);
   }
 
   #endLate(nowMs: number): void {
@@ -353,6 +355,8 @@ export class SinkQueue {
   #planResend(sentCount: number, nowMs: number): void {
     const isStalled = this.#deps.hasWindow === true && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
+    this.#awaitsTurn = this.#deps.afterAttempts !== undefined;
+    this.#deps.afterAttempts?.(() => (this.#awaitsTurn = false));
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

@@ -127,6 +127,30 @@ describe('a tenant whose rules have stuck outputs', () => {
     });
   });
 
+  it('goes on with the other actions of a rule whose path hangs, while the server answers another rule', async () => {
+    const toHttp = (path: string): string => `http: { url: 'http://one.test/${path}', timeout: 60s }`;
+    await start(
+      "{ kind: tenant, name: acme, allowedOrigins: ['http://one.test'] }",
+      toRule('filling', `from: /mqtt/fill, ${toHttp('hang')}`),
+      toRule('stuck', `from: /mqtt/in, ${toHttp('hang')}, to: /out`),
+      toRule('well', `from: /mqtt/well, ${toHttp('well')}`),
+    );
+    let outCount = 0;
+    site.node.bus.subscribe(`${busRootOf('acme')}/out`, () => void (outCount += 1));
+    mock.method(actionServicesOf(site.node), 'fetch', async ({ url }: { url: string }) => {
+      if (url.endsWith('hang')) await new Pending().promise;
+      return { status: 200, body: '' };
+    });
+    for (let left = 5; left > 0; left -= 1) await send('fill', 60);
+    await site.plant.pass(500);
+    await send('in', 60);
+    for (let left = 10; left > 0; left -= 1) {
+      await send('well', 1);
+      await site.plant.pass(400);
+    }
+    assert.equal(outCount, 60);
+  });
+
   it('ends the timers of its many rules over several turns', async () => {
     const fields = 'from: /mqtt/in, alarm: { raise: value > 0, for: 2s }';
     await start(...numbers(120).map((index) => toRule(`r${index}`, fields)));

@@ -44,6 +44,22 @@ describe('the turns of tenants', () => {
     assert.deepEqual(order, ['w1', 'w2', 's1', 'w3', 's2', 'w4', 'w5']);
   });
 
+  it('spread the work of timers, which takes no turn from other work and waits for none', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const turns = new TenantTurns(clock);
+    const order: string[] = [];
+    const timers = Array.from({ length: 60 }, () => turns.toTimedWork('acme', () => void order.push('timer')));
+    const work = (): void => {
+      order.push('work');
+      turns.count('acme', turnDeliveriesMax);
+    };
+    for (let left = 3; left > 0; left -= 1) turns.run('acme', work);
+    for (const onTimer of [...timers, ...timers.slice(50)]) onTimer();
+    await clock.runAsync(100);
+    const times = (count: number): string[] => Array.from({ length: count }, () => 'timer');
+    assert.deepEqual(order, ['work', ...times(50), 'work', ...times(10), 'work']);
+  });
+
   it('end with their time too, and a long one is not followed by a second one in the same turn', () => {
     const simulator = new Simulator({ seed: 1 });
     const runs: (() => void)[] = [];

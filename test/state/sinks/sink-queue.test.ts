@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict';
-import { mock } from 'node:test';
-import { TenantTurns } from '../../../src/cluster/bus/tenant-turns.js';
 import { ClusterError } from '../../../src/core/errors.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
@@ -171,10 +169,10 @@ describe('the queue to a sink', () => {
     assert.deepEqual(taken, ids);
   });
 
-  it('brings the events behind one that is always refused, and repeats none while its tick waits for the turn of its tenant', async () => {
+  it('brings the events behind one that is always refused, and repeats none while its last attempts wait for their turn', async () => {
     const clock = new Simulator({ seed: 1 });
     const busy = new ClusterError('overloaded', 'the rule is busy');
-    const turns = new TenantTurns(clock);
+    const turns: (() => void)[] = [];
     let takenCount = 0;
     const queue = new SinkQueue({
       id: 'rule r',
@@ -182,7 +180,7 @@ describe('the queue to a sink', () => {
       clock,
       concerns: new Concerns(clock),
       hasWindow: true,
-      toTimedWork: (tick) => turns.toTimedWork('acme', tick),
+      afterAttempts: (done) => void turns.push(done),
       send: byPromise(async ({ event }, isFirst) => {
         if (isFirst || event.id === '0') throw busy;
         takenCount += 1;
@@ -192,12 +190,12 @@ describe('the queue to a sink', () => {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: String(id) };
       queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
-    const run = mock.method(turns, 'run', () => undefined);
     await clock.runAsync(1000);
-    assert.deepEqual([takenCount, run.mock.callCount()], [0, 1]);
-    run.mock.restore();
-    run.mock.calls[0]?.arguments[1]?.();
-    await clock.runAsync(1000);
+    assert.equal(takenCount, 3);
+    for (let left = 6; left > 0; left -= 1) {
+      turns.shift()?.();
+      await clock.runAsync(100);
+    }
     assert.equal(takenCount, 99);
   });
 

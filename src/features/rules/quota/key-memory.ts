@@ -65,7 +65,7 @@ export class KeyMemory {
   }
 
   onWritten(slot: object): void {
-    const bytes = this.#decodedBytes === 0 ? 0 : (this.#slots.get(slot)?.decodedBytes ?? 0);
+    const bytes = this.#slots.get(slot)?.decodedBytes ?? 0;
     if (bytes > 0) this.hold(slot, -bytes);
   }
 

@@ -14,7 +14,7 @@ export const serverRequestsMax = 256;
 export const ruleRequestsMin = 2;
 /** To begin a request, or to go on with its answer, takes as long as this number of deliveries. */
 const requestWeight = 20;
-/** A server that has not answered for this long is silent. */
+/** A rule that has had no answer for this long begins its outputs without waiting for places. */
 const silentMs = 1000;
 
 /** A request that needs a place. */
@@ -110,10 +110,12 @@ export class TenantRequests {
     }
   }
 
-  /** True if a request of the rule waits for a place. A silent server does not count, because the other actions and the timeouts of a rule must go on. */
+  /** True if a request of the rule waits for a place, while its other requests get answers. Without answers, its other actions and its timeouts must go on. */
   hasWaiting(cancel: CancelToken): boolean {
-    for (const { rules, silentSinceMs } of this.#fullServers) {
-      if ((rules.get(cancel)?.waiting.length ?? 0) > 0 && this.#clock.now() - silentSinceMs < silentMs) return true;
+    for (const { rules } of this.#fullServers) {
+      const rule = rules.get(cancel);
+      if (rule !== undefined && rule.waiting.length > 0 && this.#clock.now() - rule.silentSinceMs < silentMs)
+        return true;
     }
     return false;
   }

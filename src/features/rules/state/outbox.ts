@@ -48,7 +48,7 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput, al
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
 const pauseRetryMs = 2;
-/** The rule of a tenant begins so many actions that wait. Only the next turn shows whether their server has a place for them. */
+/** After this number of actions that wait, a tenant's rule pauses until the next turn, write or end of an action. Only then do their requests show. */
 const begunAtOnce = 2;
 /** Running actions get more capacity than waiting ones, because a lack of it delays an output. */
 const begunFactor = 4;
@@ -239,7 +239,8 @@ export class Outbox {
 
   /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */
   readonly #runSome = (bytesMax: number): number => {
-    let [bytes, begunCount] = [0, 0];
+    let bytes = 0;
+    let begunCount = 0;
     while (this.#running.count < this.#deps.concurrencyMax && !this.#isStopped) {
       if (this.#begunBytes > begunFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
