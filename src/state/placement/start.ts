@@ -22,6 +22,8 @@ export interface RunningPlacement {
   readonly placement: Placement;
   /** How far the data folder is in each slot of a strict role. */
   readEnds(role: string): readonly SlotEnd[];
+  /** Ends a role of which this node only keeps replicas, and deletes them. */
+  eraseCopies(role: string): Promise<void>;
   /** Hands over what this node owns. */
   stop(): Promise<void>;
   /** Ends calls too. It comes last, because services of a stopping node may still call the owners of keys. */
@@ -68,7 +70,8 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     metrics.stop();
   };
   const readEnds = (role: string): readonly SlotEnd[] => (state === undefined ? [] : readSlotEnds(state, role));
-  return { placement, readEnds, close, stop };
+  const eraseCopies = async (role: string): Promise<void> => placement.findCopyOnly(role)?.erase();
+  return { placement, readEnds, eraseCopies, close, stop };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

@@ -15,11 +15,17 @@ export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: S
       if ((kind !== 'bridge' && kind !== 'rule') || resources.has(id) !== forgotten.has(id)) continue;
       const name = id.slice(kind.length + 1);
       if (forgotten.delete(id)) sinks.setForgotten(kind, name, false);
-      else if (revision > known.revision) void sinks.removeListed(kind, name);
-      else {
+      else if (revision > known.revision) {
+        sinks.setDeleted(kind, name, true);
+        void sinks.removeListed(kind, name);
+      } else {
         forgotten.add(id);
         sinks.setForgotten(kind, name, true);
       }
+    }
+    for (const id of resources.keys()) {
+      const kind = known.resources.has(id) ? undefined : kindOf(id);
+      if (kind === 'bridge' || kind === 'rule') sinks.setDeleted(kind, id.slice(kind.length + 1), false);
     }
     known = mirror.log;
   });

@@ -54,6 +54,8 @@ export interface Sinks extends DurablePublisher {
   remove(kind: SinkKind, name: string): Promise<void>;
   /** Like `remove`, but it does nothing for a sink that runs here, or that this node has not heard of. So it needs no registry then. */
   removeListed(kind: SinkKind, name: string): Promise<void>;
+  /** Says that the resource of a sink was deleted, or exists again. A node that stops it late lists it once more, so its deletion is told again at its end. */
+  setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void;
   /** Says whether a new registry lacks the resource of a bridge or rule. Such a sink is awaited when it stops here. */
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
   /** False if it is certain that there is no such sink. */

@@ -59,6 +59,8 @@ const readMs = 5000;
 const keepMs = 20_000;
 /** Wait for another node. After it the group chooses again. */
 const takeMs = 3000;
+/** By then each node has stopped a deleted sink. Later entries of its name are those of a program. */
+const stopMsMax = 600_000;
 const resolved = Promise.resolve();
 const noSinks: readonly never[] = [];
 
@@ -86,6 +88,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #ids = new WeakMap<SinkEntry, string>();
   /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
   readonly #attempts = new Map<string, Promise<unknown>>();
+  readonly #deletedAtMs = new Map<string, number>();
   readonly #batches: BacklogBatches;
   /** From the start of the streams on. */
   #backlogs: Backlogs | undefined;
@@ -299,6 +302,11 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const id = sinkId({ kind, name });
     this.#changes.tell(id);
     if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
+  }
+
+  setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void {
+    if (isDeleted) this.#deletedAtMs.set(sinkId({ kind, name }), this.#host.environment.clock.now());
+    else this.#deletedAtMs.delete(sinkId({ kind, name }));
   }
 
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void {
@@ -608,6 +616,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
       if (this.#list.newest.has(id)) continue;
       this.#queues.delete(id);
       queue.end();
+    }
+    for (const [id, atMs] of this.#deletedAtMs) {
+      if (this.#host.environment.clock.now() - atMs > stopMsMax) this.#deletedAtMs.delete(id);
+      else if (!this.#list.newest.has(id)) this.#changes.tell(id);
     }
     this.#changes.tell(undefined);
   }

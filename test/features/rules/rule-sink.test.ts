@@ -30,6 +30,7 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
     mayBeListed: () => true,
     remove: done,
     removeListed: done,
+    setDeleted: () => undefined,
     setForgotten: () => undefined,
     serveStreams: () => undefined,
     withReports: () => undefined,

@@ -69,6 +69,7 @@ function listJoined(host: FeatureHost): readonly string[] {
 
 /** For a node that was away when the role ended. The heads go last, because they show that something is left. */
 async function eraseStored(host: FeatureHost, role: string): Promise<void> {
+  await host.find(placement)?.eraseCopies(role);
   if (listJoined(host).includes(role)) throw new ClusterError('in-use', `${role} has not ended yet`);
   const state = host.storage?.state;
   if (state === undefined) return;
