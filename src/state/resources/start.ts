@@ -179,7 +179,10 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       history: ({ filter }) => editor.history(filter),
       rollback: ({ revision, filter }, { headers }) => editor.rollback(revision, filter, headers[authorHeader]),
       delete: (given, { headers }) => editor.delete(toIds(given), headers[authorHeader]),
-      status: (query) => collectReports(node, query),
+      status: (query) => {
+        const waitsForNewest = query.revision === 0 && (query.waitMs ?? 0) > 0;
+        return collectReports(node, waitsForNewest ? { ...query, revision: sources.mirror.log.revision } : query);
+      },
       report: (query) => reportHere(sources, query),
       check: (resources) => checkHere(checker, resources),
       test: async (given) => tests.test(await editor.readDrafts(given)),

@@ -3,6 +3,7 @@ import { withRealCommit } from '../../host/operations/audit-rule.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';
 import type { NodeReport, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from './api.js';
 import { type Deletion, toIds } from './api/resource-changes.js';
+import type { ReportQuery } from './commands/show-commit.js';
 import { kindOf, tenantOf } from './stored-resource.js';
 import { checkTenantSources, toClusterId } from './tenant-documents.js';
 import { ClusterError } from '../../core/errors.js';
@@ -35,9 +36,9 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
   isLocal: true,
 };
 
-/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. It gets no revisions, so it cannot wait for one. */
-export const statusOfTenant: TenantCall<{ readonly revision?: number }, readonly NodeReport[]> = {
-  input: ({ revision }) => (revision === undefined ? {} : { revision: 0 }),
+/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. It gets no revisions, so it waits for the newest one. */
+export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
+  input: ({ revision, waitMs = 0 }) => (revision === undefined ? {} : { revision: 0, waitMs }),
   output: (reports, tenant) => reports.flatMap((report) => findOwnReport(report, tenant) ?? []),
   isLocal: true,
 };

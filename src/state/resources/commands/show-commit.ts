@@ -30,7 +30,9 @@ export async function showCommit(
   const [{ revision }, { timeoutMs }] = [done, work];
   // The reports come after the end of the wait.
   const reports = await work.ask(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
-  showReports(work, reports, `revision ${revision} is committed, but not all nodes are ready`);
+  // A tenant gets no revisions.
+  const what = revision === 0 ? 'the change' : `revision ${revision}`;
+  showReports(work, reports, `${what} is committed, but not all nodes are ready`);
 }
 
 /** Prints reports. Throws unless all nodes are ready. */
