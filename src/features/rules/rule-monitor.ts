@@ -213,14 +213,15 @@ export class RuleMonitor {
     if (this.watchers.size > 0) this.#tell({ outcome: 'fired', message });
   }
 
-  /** Something failed after the event had its outcome, or without an event. */
-  outputFailed(error: unknown, message?: RuleMessage): void {
+  /** Something failed after the event had its outcome, or without an event. The action of a version that `isReplaced` says nothing about the present one. */
+  outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) return this.lacked(missing);
     this.counters.actionsFailed += 1;
     // A nested step puts its path in front of the error.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
-    if (message !== undefined && !isQueued) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
+    const isOwn = message !== undefined && !isQueued && !isReplaced;
+    if (isOwn) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
   }
 

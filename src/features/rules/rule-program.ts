@@ -14,6 +14,8 @@ export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'servi
   readonly scheduler?: RuleScheduler | undefined;
   readonly alarmMessages?: AlarmMessages | undefined;
   readonly notifySteps?: NotifySteps;
+  /** True when a later version of the rule runs. */
+  readonly isReplaced?: () => boolean;
 };
 
 const outputOf: RuleValue = (message) => message.output;
@@ -21,11 +23,15 @@ const outputOf: RuleValue = (message) => message.output;
 /** Makes what runs for each confirmed output of a rule with state: the filters of the program, and the actions. */
 export function buildForOutputs(
   rule: CompiledRule,
-  { scheduler, ...parts }: ProgramParts,
+  { scheduler, isReplaced, ...parts }: ProgramParts,
   monitor: RuleMonitor,
 ): RunActions {
   const context = { ...parts, rule: rule.name, key: rule.key, select: outputOf, counters: monitor.counters };
-  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message), scheduler);
+  const actions = rule.buildActions(
+    context,
+    (error, message) => monitor.outputFailed(error, message, isReplaced?.()),
+    scheduler,
+  );
   if (rule.filters.length === 0) return actions;
   const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
   return (message) =>
@@ -37,7 +43,7 @@ export function buildForOutputs(
 /** Makes what runs for each event that passed `where` in a rule without state. It counts the outcome. */
 export function buildForEvents(
   rule: CompiledRule,
-  { scheduler, ...parts }: ProgramParts,
+  { scheduler, isReplaced, ...parts }: ProgramParts,
   monitor: RuleMonitor,
 ): RunActions {
   const { counters } = monitor;
@@ -47,7 +53,7 @@ export function buildForEvents(
   const actions = rule.buildActions(
     context,
     (error, message) => {
-      monitor.outputFailed(error, message);
+      monitor.outputFailed(error, message, isReplaced?.());
       if (failed.has(message.captures)) return;
       failed.add(message.captures);
       counters.out -= 1;

@@ -150,7 +150,7 @@ export class RunningRule {
 
   #build(next: CompiledRule, notifySteps: NotifySteps): RunActions {
     const { bus, clock, services } = this.#deps;
-    const parts = { bus, clock, services, cancel: this.#cancel, notifySteps };
+    const parts = { bus, clock, services, cancel: this.#cancel, notifySteps, isReplaced: () => this.rule !== next };
     if (next.role === undefined) {
       return buildForEvents(next, { ...parts, scheduler: this.#gate?.scheduler }, this.monitor);
     }
@@ -515,7 +515,8 @@ export class RunningRule {
   }
 
   #createBacklog(quota: TenantQuota): Backlog<BusEvent> {
-    const isBusy = (): boolean => this.#counts.running >= (quota.hasBusySteps ? 1 : this.#options.concurrencyMax);
+    const isBusy = (): boolean =>
+      this.#counts.running >= this.#options.concurrencyMax || quota.hasBusySteps(this.#counts.running);
     // The outputs of a rule with state wait in its outbox.
     const mayRun = (): boolean => !quota.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
     const { monitor } = this;

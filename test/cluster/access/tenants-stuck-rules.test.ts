@@ -3,6 +3,7 @@ import { mock } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
 import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
 import { must } from '../../../src/core/assert.js';
+import { ClusterError } from '../../../src/core/errors.js';
 import { Pending } from '../../../src/core/pending.js';
 import { busRootOf } from '../../../src/core/tenant-names.js';
 import { sleep } from '../../../src/core/time/waiting.js';
@@ -149,6 +150,67 @@ describe('a tenant whose rules have stuck outputs', () => {
       await site.plant.pass(400);
     }
     assert.equal(outCount, 60);
+  });
+
+  describe('because a server hangs', () => {
+    const toHttp = (name: string, path = 'hang'): string =>
+      toRule(name, `from: /mqtt/in, http: { url: 'http://one.test/${path}', timeout: 10m }`);
+    let hanging: Pending;
+
+    async function hang(ruleMax: string, ...rules: readonly string[]): Promise<string[]> {
+      await start(`{ kind: tenant, name: acme, ruleMax: ${ruleMax}, allowedOrigins: ['http://one.test'] }`, ...rules);
+      hanging = new Pending();
+      mock.method(actionServicesOf(site.node), 'fetch', async ({ url }: { url: string }) => {
+        if (url.endsWith('hang')) await hanging.promise;
+        return { status: 200, body: '' };
+      });
+      const outputs: string[] = [];
+      site.node.bus.subscribe(`${busRootOf('acme')}/out/*`, ({ topic }) => void outputs.push(topic.slice(-5)));
+      for (let left = 10; left > 0; left -= 1) await send('in', 60);
+      await site.plant.pass(3000);
+      return outputs;
+    }
+
+    it('takes the reports of its other rules, and ends their timers', async () => {
+      const alarm = toRule('alarm', 'from: /mqtt/b, alarm: { raise: value != null, for: 2s }, to: /out/alarm');
+      const outputs = await hang('2MiB', toHttp('stuck'), alarm);
+      assert.ok(quota.outputs.overCount > 0);
+      const countAcks = await send('b', 1);
+      await site.plant.pass(2500);
+      assert.deepEqual([countAcks(), outputs], [1, ['alarm']]);
+    });
+
+    it('does not run the waiting steps of another rule one by one', async () => {
+      const delay = toRule('delay', 'from: /mqtt/b, steps: [{ delay: 2s }, { to: /out/delay }]');
+      const outputs = await hang('16MiB', ...numbers(3).map((index) => toHttp(`r${index}`)), delay);
+      await send('b', 20);
+      await site.plant.pass(2500);
+      assert.equal(outputs.length, 20);
+    });
+
+    it('does not show a corrected rule as failing for the requests of the version before', async () => {
+      await hang('64MiB', toHttp('r'));
+      await site.plant.apply(toHttp('r', 'well'));
+      await site.plant.pass(2000);
+      hanging.reject(new ClusterError('unavailable', 'no answer'));
+      await site.plant.pass(2000);
+      assert.doesNotMatch(await site.read('admin@acme', 'resources/status'), /keep failing/);
+    });
+  });
+
+  it('publishes nothing after a delay while it is suspended', async () => {
+    await start(toRule('r', 'from: /mqtt/in, steps: [{ delay: 2s }, { to: /out }]'));
+    let outCount = 0;
+    site.node.bus.subscribe(`${busRootOf('acme')}/out`, () => void (outCount += 1));
+    await send('in', 1);
+    await site.plant.pass(500);
+    const counts = [];
+    for (const change of ['suspend', 'resume']) {
+      await site.read('root', `tenants/${change}`, { name: 'acme' });
+      await site.plant.pass(3000);
+      counts.push(outCount);
+    }
+    assert.deepEqual(counts, [0, 1]);
   });
 
   it('ends the timers of its many rules over several turns', async () => {

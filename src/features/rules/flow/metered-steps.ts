@@ -41,6 +41,8 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       const node = work.create(
         withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
+      // The step behind one that waits may publish at once.
+      const outlastSuspension = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
         handle: (message, output) => {
@@ -58,7 +60,9 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
             : node.handle(message, output);
           if (running === undefined) return undefined;
           steps.bytes += bytes;
-          return running.finally(() => (steps.bytes -= bytes));
+          return (work.wait === 'open' ? running.then(outlastSuspension) : running).finally(
+            () => (steps.bytes -= bytes),
+          );
         },
       };
     },

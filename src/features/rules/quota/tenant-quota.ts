@@ -13,6 +13,9 @@ const parts = {
   repeats: [1 / 16, 'keys of every'],
 } as const;
 
+/** About what an action with a small event holds while it waits. */
+const actionBytes = 2000;
+
 /** What the rules of a tenant use memory for. */
 export type MemoryPart = keyof typeof parts;
 
@@ -92,8 +95,8 @@ export class TenantQuota {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
   }
 
-  /** True if a rule whose steps wait already should begin no further ones. */
-  get hasBusySteps(): boolean {
-    return this.steps.fill >= 0.5;
+  /** True if a rule with this number of running actions should begin no further one. Its own count twice, so that a stuck rule leaves capacity to others. */
+  hasBusySteps(runningCount: number): boolean {
+    return runningCount > 0 && this.steps.bytes + runningCount * actionBytes >= this.steps.bytesMax / 2;
   }
 }

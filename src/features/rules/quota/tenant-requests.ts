@@ -114,8 +114,8 @@ export class TenantRequests {
   hasWaiting(cancel: CancelToken): boolean {
     for (const { rules } of this.#fullServers) {
       const rule = rules.get(cancel);
-      if (rule !== undefined && rule.waiting.length > 0 && this.#clock.now() - rule.silentSinceMs < silentMs)
-        return true;
+      if (rule === undefined || rule.waiting.length === 0) continue;
+      if (this.#clock.now() - rule.silentSinceMs < silentMs) return true;
     }
     return false;
   }

@@ -101,6 +101,15 @@ export class Outbox {
     return Math.max(this.#size / pendingMax, this.#bytes / pendingBytesMax);
   }
 
+  /**
+   * The part of its tenant's capacity that counts as used for this rule; 0 without a tenant. Its own outputs count once more, by `weight`. So a stuck rule
+   * stops early, and leaves capacity to those with few outputs: these are the dynamic thresholds of Choudhury and Hahne (1998).
+   */
+  findTenantFill(weight: number): number {
+    const outputs = this.#deps.quota?.outputs;
+    return outputs === undefined ? 0 : (outputs.bytes + weight * this.#bytes) / outputs.bytesMax;
+  }
+
   /** Adds an output to the next write of its slot. Throws `invalid-value`. */
   add(slot: OwnedSlot, key: string, output: KeyOutput): void {
     const stored: StoredOutput = [key, slot.outputCount, output];
@@ -230,7 +239,8 @@ export class Outbox {
     if (outputScheduler !== undefined) return outputScheduler.isPausing;
     if (quota === undefined) return false;
     if (quota.budget.isLowFor('work')) return true;
-    return this.#running.count > 0 && (quota.hasBusySteps || hasWaitingRequest?.() === true);
+    const { count } = this.#running;
+    return quota.hasBusySteps(count) || (count > 0 && hasWaitingRequest?.() === true);
   }
 
   #runNext(): void {
