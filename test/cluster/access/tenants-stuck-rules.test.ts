@@ -180,6 +180,15 @@ describe('a tenant whose rules have stuck outputs', () => {
       assert.deepEqual([countAcks(), outputs], [1, ['alarm']]);
     });
 
+    it('takes the output of another rule where a report must wait, or a ring of rules could wait for ever', async () => {
+      await hang('2MiB', toRule('on', 'from: /mqtt/b, to: /mqtt/in'), toHttp('stuck'));
+      // The reports that wait must reach their deadline, because outputs do not overtake them.
+      await site.plant.pass(25_000);
+      await send('b', 60);
+      await site.plant.pass(2000);
+      assert.ok(quota.outputs.fill > 1, `${quota.outputs.fill} of the capacity`);
+    });
+
     it('does not run the waiting steps of another rule one by one', async () => {
       const delay = toRule('delay', 'from: /mqtt/b, steps: [{ delay: 2s }, { to: /out/delay }]');
       const outputs = await hang('16MiB', ...numbers(3).map((index) => toHttp(`r${index}`)), delay);

@@ -41,7 +41,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       const node = work.create(
         withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
-      // The step behind one that waits may publish at once.
+      // The step behind a delay may publish at once. Other steps have had their effect, and must end.
       const outlastSuspension = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
@@ -60,7 +60,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
             : node.handle(message, output);
           if (running === undefined) return undefined;
           steps.bytes += bytes;
-          return (work.wait === 'open' ? running.then(outlastSuspension) : running).finally(
+          return (node.kind === 'delay' ? running.then(outlastSuspension) : running).finally(
             () => (steps.bytes -= bytes),
           );
         },

@@ -8,7 +8,7 @@ import type { Outbox } from './outbox.js';
 /** What the timers need. */
 export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'quota'> {
   readonly store: KeyStore;
-  readonly outbox: Pick<Outbox, 'fill' | 'findTenantFill'>;
+  readonly outbox: Pick<Outbox, 'fill' | 'isTenantFull'>;
   /** Both only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
   readonly queue?: Pick<KeyQueue, 'oldestMs'> | undefined;
@@ -78,7 +78,7 @@ export class KeyTimers {
   /** How long a timer must wait for steps. */
   #findWaitMs(nowMs: number, mayYield: boolean): number {
     const { quota, scheduler, outbox } = this.#deps;
-    if (quota !== undefined) return quota.budget.isLowFor('work') || outbox.findTenantFill(1) >= 1 ? quotaRetryMs : 0;
+    if (quota !== undefined) return quota.budget.isLowFor('work') || outbox.isTenantFull(0.5) ? quotaRetryMs : 0;
     if (!mayYield || scheduler?.mustYield !== true) return 0;
     this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
     return 1;

@@ -102,12 +102,15 @@ export class Outbox {
   }
 
   /**
-   * The part of its tenant's capacity that counts as used for this rule; 0 without a tenant. Its own outputs count once more, by `weight`. So a stuck rule
-   * stops early, and leaves capacity to those with few outputs: these are the dynamic thresholds of Choudhury and Hahne (1998).
+   * True if the outputs of its tenant leave this rule no capacity. Alone it can fill `fillMax` of them, or 8/9 for a new event. The more it holds, the earlier
+   * it stops, so a stuck rule leaves capacity to the others: these are the dynamic thresholds of Choudhury and Hahne (1998).
    */
-  findTenantFill(weight: number): number {
+  isTenantFull(fillMax: number): boolean {
     const outputs = this.#deps.quota?.outputs;
-    return outputs === undefined ? 0 : (outputs.bytes + weight * this.#bytes) / outputs.bytesMax;
+    if (outputs === undefined) return false;
+    // The event with the most hops must always fit, see `findFillMax`.
+    if (fillMax > 1) return outputs.fill >= fillMax;
+    return outputs.bytes + Math.max(1 / fillMax - 1, 1 / 8) * this.#bytes >= outputs.bytesMax;
   }
 
   /** Adds an output to the next write of its slot. Throws `invalid-value`. */
@@ -123,7 +126,7 @@ export class Outbox {
   delay(given: Omit<DelayedOutput, 'record'>, waitMs: number): void {
     const { slot, key, output } = given;
     if (this.#isStopped) return;
-    if (Math.max(this.#bytes / pendingBytesMax, this.#deps.quota?.outputs.fill ?? 0) >= delayedFillMax) {
+    if (this.#bytes / pendingBytesMax >= delayedFillMax || this.isTenantFull(delayedFillMax)) {
       throw new ClusterError('overloaded', 'too many messages of the rule wait for the end of every');
     }
     const muted = { ...output, output: Object.assign({}, output.output, mutedReminder) };

@@ -159,7 +159,7 @@ export class RuleState {
   /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
   checkCapacity(fillMax: number): void {
     const outputs = this.#deps.quota?.outputs;
-    if (outputs !== undefined && this.outbox.findTenantFill(1 / 8) >= fillMax) throw outputs.refuse();
+    if (outputs !== undefined && this.outbox.isTenantFull(fillMax)) throw outputs.refuse();
     if (this.outbox.fill < fillMax) return;
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
   }
