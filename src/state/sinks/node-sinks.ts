@@ -59,7 +59,7 @@ const readMs = 5000;
 const keepMs = 20_000;
 /** Wait for another node. After it the group chooses again. */
 const takeMs = 3000;
-/** By then each node has stopped a deleted sink. Later entries of its name are those of a program. */
+/** After this time, an entry with the name of a deleted sink counts as that of a program. */
 const stopMsMax = 600_000;
 const resolved = Promise.resolve();
 const noSinks: readonly never[] = [];
@@ -88,7 +88,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #ids = new WeakMap<SinkEntry, string>();
   /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
   readonly #attempts = new Map<string, Promise<unknown>>();
-  readonly #deletedAtMs = new Map<string, number>();
+  /** The sinks whose resources were deleted a short time ago, with the nodes that listed them last. */
+  readonly #deleted = new Map<string, { readonly atMs: number; nodes: readonly string[] }>();
   readonly #batches: BacklogBatches;
   /** From the start of the streams on. */
   #backlogs: Backlogs | undefined;
@@ -305,8 +306,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void {
-    if (isDeleted) this.#deletedAtMs.set(sinkId({ kind, name }), this.#host.environment.clock.now());
-    else this.#deletedAtMs.delete(sinkId({ kind, name }));
+    const id = sinkId({ kind, name });
+    if (isDeleted) this.#deleted.set(id, { atMs: this.#host.environment.clock.now(), nodes: this.nodesOf(id) });
+    else this.#deleted.delete(id);
   }
 
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void {
@@ -461,13 +463,11 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   #explain(sink: SinkEntry): Silence {
-    const { name: self, clusterParts } = this.#host;
     const nodes =
       sink.kind === 'stream'
         ? (this.#streams?.replicasOf(sink.name) ?? [])
         : [...this.#list.entriesOf(sinkId(sink))].flatMap(([, { node }]) => node ?? []);
-    const isMember = (node: string): boolean => node === self || clusterParts.membership.findMember(node) !== undefined;
-    return explainSilence(sink, nodes.toSorted(), isMember);
+    return explainSilence(sink, nodes.toSorted(), this.#isMember);
   }
 
   #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
@@ -617,12 +617,23 @@ export class NodeSinks implements Sinks, SinkDirectory {
       this.#queues.delete(id);
       queue.end();
     }
-    for (const [id, atMs] of this.#deletedAtMs) {
-      if (this.#host.environment.clock.now() - atMs > stopMsMax) this.#deletedAtMs.delete(id);
-      else if (!this.#list.newest.has(id)) this.#changes.tell(id);
-    }
+    this.#followDeleted();
     this.#changes.tell(undefined);
   }
+
+  /** The entry of a node that is away ends because it was declared lost. It may be that of a program's rule, which then needs its replicas. */
+  #followDeleted(): void {
+    const nowMs = this.#host.environment.clock.now();
+    for (const [id, deleted] of this.#deleted) {
+      const before = deleted.nodes;
+      deleted.nodes = this.nodesOf(id);
+      if (nowMs - deleted.atMs > stopMsMax) this.#deleted.delete(id);
+      else if (deleted.nodes.length === 0 && before.length > 0 && before.every(this.#isMember)) this.#changes.tell(id);
+    }
+  }
+
+  readonly #isMember = (node: string): boolean =>
+    node === this.#host.name || this.#host.clusterParts.membership.findMember(node) !== undefined;
 
   async #announce(): Promise<void> {
     const { name: self, clusterParts, environment } = this.#host;
