@@ -1,7 +1,8 @@
-import { errorText, withoutCode } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { sleep, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import type { ResourceRunner } from './resource-runner.js';
+import { tenantOf } from './stored-resource.js';
 import type { NodeReport } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
 import { resourceContract } from './operations.js';
@@ -26,15 +27,16 @@ const offerMs = 2000;
 const askAgainMs = 100;
 
 /** The report of this node. */
-export async function reportHere(sources: ReportSources, { revision, waitMs = 0 }: ReportQuery): Promise<NodeReport> {
+export async function reportHere(sources: ReportSources, query: ReportQuery): Promise<NodeReport> {
+  const { revision, waitMs = 0, tenant } = query;
   const { node, runner, mirror } = sources;
   if (revision === undefined) return withFindings(node, readReport(sources, mirror.log.revision));
-  await waitUntil(
-    node.parts.clock,
-    waitMs,
-    () => readReport(sources, revision).state !== 'starting',
-    (look) => runner.changes.add(look),
-  );
+  const isApplied = (): boolean =>
+    tenant === undefined
+      ? readReport(sources, revision).state !== 'starting'
+      : runner.revision >= revision &&
+        !runner.states().some(({ id, state }) => state === 'starting' && tenantOf(id) === tenant);
+  await waitUntil(node.parts.clock, waitMs, isApplied, (look) => runner.changes.add(look));
   const report = readReport(sources, revision);
   return {
     // No commit has the revision 0. The console asks for it to get a short report.
@@ -74,6 +76,14 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
 export function collectReports(node: HostNode, query: ReportQuery): Promise<readonly NodeReport[]> {
   const names = node.members().map(({ name }) => name);
   return Promise.all(names.toSorted().map((name) => askMember(node, name, query)));
+}
+
+/** For a tenant, whose reports say nothing about nodes. So it rejects with `deadline-exceeded` if one is behind or does not answer. */
+export async function awaitNewest({ node, mirror }: ReportSources, query: ReportQuery): Promise<readonly NodeReport[]> {
+  const { revision } = (await mirror.current()).log;
+  const reports = await collectReports(node, { ...query, revision });
+  if (reports.every((report) => report.state === 'unused' || report.revision >= revision)) return reports;
+  throw new ClusterError('deadline-exceeded', 'the change is committed, but not all nodes have applied it yet');
 }
 
 /** A member that restarts during the wait is asked again. */

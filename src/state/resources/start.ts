@@ -18,7 +18,7 @@ import { passwordsOf } from '../../host/node-passwords.js';
 import { noteOpening } from '../../host/readiness.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
-import { collectReports, reportHere, type ReportSources } from './node-reports.js';
+import { awaitNewest, collectReports, reportHere, type ReportSources } from './node-reports.js';
 import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './older-nodes.js';
 import { resourceContract } from './operations.js';
 import { authorHeader, beforeTag, resourceService, toIds, variablesTag } from './api/resource-changes.js';
@@ -179,10 +179,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       history: ({ filter }) => editor.history(filter),
       rollback: ({ revision, filter }, { headers }) => editor.rollback(revision, filter, headers[authorHeader]),
       delete: (given, { headers }) => editor.delete(toIds(given), headers[authorHeader]),
-      status: (query) => {
-        const waitsForNewest = query.revision === 0 && (query.waitMs ?? 0) > 0;
-        return collectReports(node, waitsForNewest ? { ...query, revision: sources.mirror.log.revision } : query);
-      },
+      status: (query) => (query.tenant === undefined ? collectReports(node, query) : awaitNewest(sources, query)),
       report: (query) => reportHere(sources, query),
       check: (resources) => checkHere(checker, resources),
       test: async (given) => tests.test(await editor.readDrafts(given)),

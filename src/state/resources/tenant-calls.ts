@@ -36,9 +36,15 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
   isLocal: true,
 };
 
-/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. It gets no revisions, so it waits for the newest one. */
+/** The nodes go on waiting after the caller has gone. */
+const waitMsMax = 300_000;
+
+/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. */
 export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
-  input: ({ revision, waitMs = 0 }) => (revision === undefined ? {} : { revision: 0, waitMs }),
+  input: ({ revision, waitMs = 0 }, tenant) => {
+    if (revision === undefined) return {};
+    return waitMs > 0 ? { tenant, waitMs: Math.min(waitMs, waitMsMax) } : { revision: 0 };
+  },
   output: (reports, tenant) => reports.flatMap((report) => findOwnReport(report, tenant) ?? []),
   isLocal: true,
 };

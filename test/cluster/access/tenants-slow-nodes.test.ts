@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { busRootOf } from '../../../src/core/tenant-names.js';
 import { partsOf } from '../../../src/state/placement/feature.js';
 import { NodePlacement } from '../../../src/state/placement/node-placement.js';
+import { ResourceRunner } from '../../../src/state/resources/resource-runner.js';
 import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { TenantSite } from './tenant-site.js';
 
 describe('a tenant that waits for its change', () => {
+  afterEach(() => mock.restoreAll());
+
   it('gets the reports when each node has started its rule @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const rules = [0, 1, 2].map((index) => `{ kind: rule, name: r${index}, from: /in, alarm: { raise: value > 0 } }`);
@@ -16,6 +20,14 @@ describe('a tenant that waits for its change', () => {
       reports.map(({ state }) => state),
       ['ready', 'ready', 'ready'],
     );
+  });
+
+  it('hears of a node that has not applied it @slow', async () => {
+    const site = await TenantSite.start({}, ['b']);
+    mock.method(ResourceRunner.prototype, 'refresh', () => Promise.resolve());
+    await site.read('admin@acme', 'resources/apply', { text: '{ kind: rule, name: r, from: /in, to: /out }' });
+    const { text } = await site.relay('admin@acme', 'resources/status', { revision: 0, waitMs: 2000 });
+    assert.match(text, /not all nodes have applied it/);
   });
 });
 
@@ -49,7 +61,7 @@ describe('rules that one node stops much later than the others @slow', () => {
     assert.deepEqual(await listRoles(), []);
   });
 
-  it('leave the replicas of a new rule of that name alone, when its only node is lost', async () => {
+  it('leave the replicas of a new rule of that name alone, when it is not listed any more', async () => {
     await site.plant.settle(site.node.resources.delete(['rule/tenant--acme.alarm', ...slowIds]));
     await site.plant.pass(30_000);
     await site.plant.apply(alarm.replace('from:', 'nodes: [c], from:'));

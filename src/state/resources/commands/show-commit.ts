@@ -11,6 +11,8 @@ import { commitToLines, lagsToLines, reportToLines, weakPointsToLines } from './
 export interface ReportQuery {
   readonly revision?: number;
   readonly waitMs?: number;
+  /** Waits only for the resources of this tenant. A tenant gets no revisions, so `status` then waits for the newest one. */
+  readonly tenant?: string;
 }
 
 /** Gives the report of each node. */
