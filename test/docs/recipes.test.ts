@@ -23,7 +23,7 @@ describe('the recipes', function () {
       .replace("'scalebus'", `'${toUrl('src/index.ts')}'`)
       .replace("'zod'", `'${import.meta.resolve('zod')}'`)
       .replace('createNode({', `$& port: ${port}, seeds: [],`);
-    const file = join(folder, `${name}.mts`);
+    const file = join(folder, `${name}.ts`);
     const crashing =
       dieBefore === undefined ? code : code.replace(dieBefore, "process.kill(process.pid, 'SIGKILL'); $&");
     writeFileSync(file, `process.chdir(${JSON.stringify(folder)});\n${crashing}`);
