@@ -83,7 +83,8 @@ export async function awaitNewest({ node, mirror }: ReportSources, query: Report
   const { revision } = (await mirror.current()).log;
   const reports = await collectReports(node, { ...query, revision });
   if (reports.every((report) => report.state === 'unused' || report.revision >= revision)) return reports;
-  throw new ClusterError('deadline-exceeded', 'the change is committed, but not all nodes have applied it yet');
+  const text = 'the change is committed, but not all nodes have applied it yet: ask the operator to check the nodes';
+  throw new ClusterError('deadline-exceeded', text);
 }
 
 /** A member that restarts during the wait is asked again. */
