@@ -213,15 +213,15 @@ export class RuleMonitor {
     if (this.watchers.size > 0) this.#tell({ outcome: 'fired', message });
   }
 
-  /** Something failed after the event had its outcome, or without an event. The action of a version that `isReplaced` says nothing about the present one. */
+  /** Something failed after the event had its outcome, or without an event. With `isReplaced` it was an earlier version, so the rule does not count as failing. */
   outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
     if (missing !== undefined) return this.lacked(missing);
     this.counters.actionsFailed += 1;
     // A nested step puts its path in front of the error.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
-    const isOwn = message !== undefined && !isQueued && !isReplaced;
-    if (isOwn) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
+    const isCounted = message !== undefined && !isQueued && !isReplaced;
+    if (isCounted) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
   }
 

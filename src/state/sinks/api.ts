@@ -54,7 +54,7 @@ export interface Sinks extends DurablePublisher {
   remove(kind: SinkKind, name: string): Promise<void>;
   /** Like `remove`, but it does nothing for a sink that runs here, or that this node has not heard of. So it needs no registry then. */
   removeListed(kind: SinkKind, name: string): Promise<void>;
-  /** Says that the resource of a sink was deleted, or exists again. A node that stops it late lists it once more, so its deletion is told again at its end. */
+  /** Says that the resource of a sink was deleted, or exists again. A node that stops the sink late lists it once more, so listeners hear of the deletion again when that entry ends. */
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void;
   /** Says whether a new registry lacks the resource of a bridge or rule. Such a sink is awaited when it stops here. */
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;

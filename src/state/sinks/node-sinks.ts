@@ -621,7 +621,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#changes.tell(undefined);
   }
 
-  /** The entry of a node that is away ends because it was declared lost. It may be that of a program's rule, which then needs its replicas. */
+  /** Repeats a deletion when the last entry ends. Not for a node that is away: it was declared lost, and a program's rule of that name needs its replicas. */
   #followDeleted(): void {
     const nowMs = this.#host.environment.clock.now();
     for (const [id, deleted] of this.#deleted) {

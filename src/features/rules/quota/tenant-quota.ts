@@ -95,7 +95,7 @@ export class TenantQuota {
     return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
   }
 
-  /** True if a rule with this number of running actions should begin no further one. Its own count twice, so that a stuck rule leaves capacity to others. */
+  /** True if a rule with this number of running actions should begin no further one. Those actions count twice, so that a stuck rule leaves capacity to others. */
   hasBusySteps(runningCount: number): boolean {
     return runningCount > 0 && this.steps.bytes + runningCount * actionBytes >= this.steps.bytesMax / 2;
   }
