@@ -14,7 +14,7 @@ const handles = ['ClusterNode', 'HostNode', 'HostParts', 'NodeParts'];
 
 const accepted = [
   // The type of `packageVersion` is its text, which each release changes.
-  /^scalebus:packageVersion can now be "/,
+  /^scalebus(?:\/core)?:packageVersion can now be "/,
   // 98126cf8 declared this inner method of a link, and so refused the own links of earlier programs. It still exists when a program runs.
   / \.payload \.release is gone$/,
 ];

@@ -10,10 +10,13 @@ export const todayFolder: string = join(import.meta.dirname, '../..');
  * The commits that count as released, the oldest first: their programs go on to run, their data opens, and their nodes join clusters of
  * today. To record a release, add its commit here and run `npx tsx test/compatibility/make-records.ts`.
  */
-export const releases = ['2ec91f2', '23bcc59', '98126cf8'] as const;
+export const releases = ['2ec91f2', '23bcc59', '98126cf8', '66c365bb'] as const;
 
 /** The commit of a release. */
 export type Release = (typeof releases)[number];
+
+/** The latest release, from which most clusters upgrade. */
+export const previousRelease: Release = releases.at(-1) ?? releases[0];
 
 /** The releases that have a folder in `records`. The first release had no console, YAML files or stored data. */
 export const recordedReleases: readonly Release[] = releases.slice(1);
@@ -21,7 +24,10 @@ export const recordedReleases: readonly Release[] = releases.slice(1);
 /** The releases that have the option `copies`, desired state, history, files, rollouts and the data key. */
 export const releasesWithCopies: readonly Release[] = releases.slice(2);
 
-/** The last release without those features. Tests show with it what they do beside a node that lacks them. */
+/** The releases since 0.2.0. They have partitions, delayed runs, idempotency keys, receivers, tenants and a stored audit log. */
+export const releasesWithPartitions: readonly Release[] = releases.slice(3);
+
+/** The last release without the option `copies` and the features that came with it. Tests show what they do beside a node that lacks them. */
 export const earlyRelease: Release = '23bcc59';
 
 /** The release with which the bench compares today. */

@@ -66,11 +66,11 @@ function findDocumentFiles(folder: string): readonly YamlFile[] {
 }
 
 function findReaders(text: string): readonly Reader[] {
-  // These are files of Kubernetes and Docker Compose.
-  if (/^(?:apiVersion|services):/m.test(text)) return [];
-  // This is only a part of a profile.
-  if (text.startsWith('topics:')) return [];
-  if (/^kind: product/m.test(text)) return ['resource', 'product'];
+  // These are files of Kubernetes, Helm and Docker Compose.
+  if (/^(?:apiVersion|services?):/m.test(text)) return [];
+  // These are only a part of a profile, and a listener behind a proxy without the logins that it needs.
+  if (text.startsWith('topics:') || /^mqttBroker:\n +listen:\n.*proxyProtocol.*\n$/.test(text)) return [];
+  if (/^kind: product/m.test(text) && !/^kind: (?!product)/m.test(text)) return ['resource', 'product'];
   if (/^kind:/m.test(text)) return ['resource'];
   if (/^(?:from|at):/m.test(text)) return ['rule'];
   if (/^product:/m.test(text)) return ['profile'];

@@ -10,6 +10,7 @@ import type { Facts } from './record-file.js';
 /** The source file of each entry of the package. */
 export const entries: Readonly<Record<string, string>> = {
   scalebus: 'src/index.ts',
+  'scalebus/core': 'src/node/core.ts',
   'scalebus/testing': 'src/testing/index.ts',
   'scalebus/browser': 'src/clients/browser/index.ts',
   'scalebus/nestjs': 'src/clients/nestjs/index.ts',

@@ -48,13 +48,14 @@ const companions: Readonly<Record<string, string>> = {
     '{"@context":"dtmi:dtdl:context;2","@id":"dtmi:a:Controller;1","@type":"Interface","contents":[]}',
   'Thermostat.json': '{"@context":"dtmi:dtdl:context;2","@id":"dtmi:a:Thermostat;1","@type":"Interface","contents":[]}',
   'rules/climate.yaml': '{ name: climate, from: /in, to: /out }',
+  'profile.yaml': "{ product: meter, topics: [{ topic: 'meters/{device}', report: { volts: value } }] }",
   'anna.txt': 'the password of anna',
   'server.pem': readTlsFixture('node-a.pem'),
   'server.key': readTlsFixture('node-a-key.pem'),
   'devices-ca.pem': readTlsFixture('device-ca.pem'),
   'services/boilers.mjs': 'export function start() {}',
   ...Object.fromEntries(
-    ['cluster-key', 'data-key', 'db-password', 'admin-password', 'operator-password'].map((name) => [
+    ['cluster-key', 'data-key', 'db-password', 'admin-password', 'operator-password', 'north-password'].map((name) => [
       `secrets/${name}`,
       longSecret,
     ]),

@@ -16,7 +16,7 @@ describe('today exports what the releases exported @slow', function exported() {
       const recorded = readFacts(release, 'types.txt');
       assert.ok(recorded.has('scalebus type NodeOptions .seeds <0>'));
       // The type of `packageVersion` is its text, which each release changes.
-      recorded.set('scalebus value packageVersion', []);
+      for (const entry of ['scalebus', 'scalebus/core']) recorded.set(`${entry} value packageVersion`, []);
       // Programs supply this type, and those of 23bcc59 lack the members that 98126cf8 required.
       for (const member of ['isStrict', 'missingNodes']) {
         recorded.delete(`scalebus/testing type PlacementFixture .placements <0> .join () .${member}`);

@@ -1,4 +1,4 @@
-/** What an operator sees of a cluster with a node of each release that calls itself 0.1.0 and a node of today. */
+/** What an operator sees of a cluster with a node of each release and a node of today. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, packageVersion } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { releases, todayFolder } from './history.js';
+import { releases, releasesWithPartitions, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
@@ -14,12 +14,15 @@ for (const release of releases) {
   describe(`the versions in a cluster of ${release} and today`, function versions() {
     this.timeout(180_000);
     const nodes: ClusterNode[] = [];
+    const isUnnumbered = !releasesWithPartitions.includes(release);
+    let oldVersion: string;
     let old: Product;
     let today: Product;
 
     before(async function start() {
       needRelease(this, release);
       old = await loadPackage(buildRelease(release));
+      oldVersion = isUnnumbered ? '0.1.0' : old.packageVersion;
       today = await loadSources(todayFolder);
       for (const [name, { createNode }] of Object.entries({ old, today })) {
         const node = createNode({ name, port: 0, seeds: nodes.map(({ address }) => address), logger: quiet });
@@ -41,14 +44,18 @@ for (const release of releases) {
           .map((line): unknown => JSON.parse(line));
         assert.deepEqual(
           Object.fromEntries(members.map((one) => [readField(one, 'name'), readField(one, 'version')])),
-          { old: '0.1.0', today: packageVersion },
+          { old: oldVersion, today: packageVersion },
         );
       }
     });
 
-    it('let the log level be changed at the new node, and name the old one', async () => {
+    it('let the log level be changed at each node that has one, and name the others', async () => {
       for (const { name, address } of nodes) {
         const { out, errors } = await today.run('log', 'level', 'debug', '--node', address);
+        if (!isUnnumbered) {
+          assert.match(out, /^old +has a logger of its program\ntoday +has a logger of its program\n$/);
+          continue;
+        }
         assert.equal(out, name === 'old' ? '' : 'today  has a logger of its program\n');
         assert.match(errors, /node old: its release has no log level/);
       }
@@ -61,7 +68,7 @@ for (const release of releases) {
           .split('\n')
           .filter((line) => line.includes('versions in the cluster'))
           .map((line) => line.split(': ')[1]),
-        [`0.1.0 on old; ${packageVersion} on today`],
+        [`${oldVersion} on old; ${packageVersion} on today`],
       );
       assert.match(out, /warning.*versions in the cluster/);
     });
@@ -77,7 +84,7 @@ for (const release of releases) {
           const { out } = await today.run('doctor');
           const lines = out.split('\n').filter((line) => line.includes('versions in the cluster'));
           assert.equal(lines.length, 1, out);
-          assert.match(lines.join(), new RegExp(`warning.*: 0.1.0 on old; ${packageVersion} on today$`));
+          assert.match(lines.join(), new RegExp(`warning.*: ${oldVersion} on old; ${packageVersion} on today$`));
         } finally {
           delete process.env['SCALEBUS_NODE'];
           await server.stop();
@@ -85,12 +92,12 @@ for (const release of releases) {
       });
     }
 
-    it('do not change the table of the old command', async () => {
+    it(`${isUnnumbered ? 'do not change' : 'are in'} the table of the old command`, async () => {
       for (const { address } of nodes) {
         const words = [join(buildRelease(release), 'dist/cli/main.js'), 'members', '--node', address];
         const { stdout: out } = await promisify(execFile)(process.execPath, words);
         assert.match(out, /^today .*alive/m);
-        assert.ok(!out.includes(packageVersion), out);
+        assert.equal(out.includes(packageVersion), !isUnnumbered, out);
       }
     });
   });
