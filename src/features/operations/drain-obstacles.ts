@@ -1,5 +1,6 @@
 import { ClusterError, withoutCode } from '../../core/errors.js';
-import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';
+import { askCondition } from './ask-condition.js';
+import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 
 /** What a drain waits for. */
 export interface DrainObstacles {
@@ -26,7 +27,7 @@ export async function findDrainObstacles(
   const unreached = new Set<string>();
   const ask = async (name: string): Promise<void> => {
     try {
-      const condition = await operate(caller, { node: name, timeoutMs: 3000 }, 'condition', undefined);
+      const condition = await askCondition(caller, name);
       unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
       if (name !== drained && condition.isNextToStop) rivals.push(name);
       votes.set(name, condition.voters);

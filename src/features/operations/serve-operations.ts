@@ -14,6 +14,7 @@ import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { findOpening } from '../../host/readiness.js';
 import { findWaiting, loseNode } from './lose-node.js';
 import { watchKeeping } from './read-keeping.js';
+import { findUnreplicated } from './unreplicated-streams.js';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {
@@ -45,16 +46,13 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const placed = node.find(placement)?.placement.info() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
-  const single = streams.filter(
-    ({ home: leader, copy, definition }) => leader === node.name && (definition.copies ?? 1) > 1 && copy === undefined,
-  );
   const unsettled = [
     ...findStarting(node),
     ...(findOpening(node.startup) === 'voter' ? ['it does not vote in the registry yet'] : []),
     ...placed.flatMap(({ role, incomplete, moving }) =>
       incomplete + moving > 0 ? [`slots of ${role} are being copied`] : [],
     ),
-    ...single.map(({ name }) => `stream ${name} lacks an in-sync replica`),
+    ...findUnreplicated(node.name, streams),
   ];
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
@@ -65,6 +63,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     storage: storage === undefined ? 'none' : kind,
     slots,
     unsettled,
+    checksPartitions: true,
     isNextToStop: isNextToStop(node),
     voters,
     unreached: voters.filter((address) => concerns.some(({ subject }) => subject === `voter ${address}`)),

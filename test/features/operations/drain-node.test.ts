@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
 import { drainNode } from '../../../src/features/operations/commands/drain-node.js';
 import type { GuestWork } from '../../../src/host/commands/command.js';
 
@@ -26,5 +27,44 @@ describe('the command drain', () => {
     const { seen, work } = createWork(Infinity);
     await assert.rejects(drainNode(work, 'b', 0), /cannot be reached, or its release has no drain/);
     assert.deepEqual(seen, { pausedMs: 2000, isDrained: false });
+  });
+});
+
+/** Answers as the nodes `a` and `b` of 0.2.0 do. Each leads a partition of the stream `s`, and that of `b` has the given follower. */
+function createOldCluster(follower: string | undefined) {
+  const requests: unknown[] = [];
+  const definition = { copies: 2 };
+  const partitions = [
+    { name: 's.part-0', home: 'a', copy: 'b', definition },
+    { name: 's.part-1', home: 'b', copy: follower, definition },
+  ];
+  const guest = {
+    host: { name: 'a' },
+    members: async () => (requests.length > 0 ? ['a'] : ['a', 'b']).map((name) => ({ name, status: 'alive' })),
+    instances: async () => [{ node: 'a' }, { node: 'b' }],
+    async invoke(_service: string, method: string, input: unknown, { node }: { node: string }): Promise<unknown> {
+      if (method === 'list') return [{ name: 's', home: 'a', definition, partitions }];
+      if (method === 'drain') return requests.push(input);
+      return { storage: 'folder', unsettled: node === 'a' ? ['stream s lacks an in-sync replica'] : [] };
+    },
+  };
+  const work = { guest, pause: setImmediate, print: () => undefined, timeoutMs: 2000 } as unknown as GuestWork;
+  return { requests, work };
+}
+
+describe('the command drain, for a node of 0.2.0 in a cluster with partitions', () => {
+  it('checks the replicas itself, and lets the node skip its check', async () => {
+    const { requests, work } = createOldCluster('a');
+    await drainNode(work, 'b', 60_000);
+    assert.deepEqual(requests, [{ waitMs: 0 }]);
+  });
+
+  it('keeps the node running while a partition lacks a replica that no node reports', async () => {
+    const { requests, work } = createOldCluster(undefined);
+    await assert.rejects(
+      drainNode(work, 'b', 1),
+      /b keeps running, because on b stream s\.part-1 lacks an in-sync replica$/,
+    );
+    assert.deepEqual(requests, []);
   });
 });

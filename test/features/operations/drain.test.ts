@@ -124,6 +124,25 @@ describe('drain @slow', () => {
   });
 });
 
+describe('drain with a partitioned stream', () => {
+  let cluster: SimCluster;
+  const drain = (node: string): Promise<void> =>
+    cluster.settle(operate(cluster.node('a').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 5000 }));
+
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll({ data: '/data' });
+    await cluster.settle(cluster.node('a').streams.define('s', { copies: 2, partitions: 2 }));
+  });
+
+  it('stops a node when each partition has an in-sync replica, and otherwise names those that lack one', async () => {
+    await drain('b');
+    await cluster.until(() => cluster.node('b').state === 'stopped');
+    await assert.rejects(drain('a'), /because on a stream s\.part-0 lacks .*; on a stream s\.part-1 lacks/);
+    assert.equal(cluster.node('a').state, 'running');
+  });
+});
+
 describe('the key of a cluster', () => {
   it('changes by three rounds of restarts', async () => {
     const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];

@@ -2,6 +2,7 @@ import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
+import { askCondition } from '../ask-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
 import { operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
@@ -9,15 +10,15 @@ import type { GuestWork } from '../../../host/commands/command.js';
 const stopMaxMs = 120_000;
 const lookEveryMs = 3000;
 const askEveryMs = 100;
+const checkEveryMs = 500;
 
 /** `scalebus drain`: ends when the node has left the cluster. */
 export async function drainNode(work: GuestWork, name: string, waitMs: number): Promise<void> {
-  const { guest, print, timeoutMs } = work;
+  const { guest, print } = work;
   const member = (await guest.members()).find((one) => one.name === name);
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
   await awaitService(work, name);
-  const drained = operate(guest, { node: name, timeoutMs: waitMs + timeoutMs }, 'drain', { waitMs });
-  await explainWait(work, name, drained);
+  await explainWait(work, name, requestDrain(work, name, waitMs));
   const clock = holdProcess(new NodeClock());
   const untilMs = clock.now() + stopMaxMs;
   while (await isMember(guest, member)) {
@@ -37,6 +38,33 @@ async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string
       throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
     }
     await pause(askEveryMs);
+  }
+}
+
+async function requestDrain(work: GuestWork, name: string, waitMs: number): Promise<void> {
+  const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name));
+  if (waitsHere) await awaitSafeStop(work, name, waitMs);
+  const request = { waitMs: waitsHere ? 0 : waitMs };
+  await operate(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
+}
+
+/** If that cannot be found out, as with a login that may not list streams, the node makes its own checks. */
+async function misjudgesPartitions({ guest, terminal }: GuestWork, name: string): Promise<boolean> {
+  try {
+    return (await askCondition(guest, name)).isCorrected;
+  } catch (error) {
+    terminal.note(`${name} checks the replicas itself, because this command cannot: ${errorText(error)}`);
+    return false;
+  }
+}
+
+/** Makes the checks of a drain for a node of 0.2.0, whose own checks never pass in a cluster with partitions. */
+async function awaitSafeStop({ guest, pause }: GuestWork, name: string, waitMs: number): Promise<void> {
+  const clock = new NodeClock();
+  const untilMs = clock.now() + waitMs;
+  for (let reasons = await describeWait(guest, name); reasons !== ''; reasons = await describeWait(guest, name)) {
+    if (clock.now() >= untilMs) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
+    await pause(checkEveryMs);
   }
 }
 

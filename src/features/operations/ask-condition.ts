@@ -1,0 +1,30 @@
+import type { StreamInfo } from '../../state/streams/api.js';
+import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';
+import { describeUnreplicated, findUnreplicated } from './unreplicated-streams.js';
+
+const timeoutMs = 3000;
+
+/** The condition of a node of any release. */
+export interface CheckedCondition extends NodeCondition {
+  /** The node misjudges partitions, and the cluster has some. */
+  readonly isCorrected: boolean;
+}
+
+/**
+ * Asks a node for its condition. Release 0.2.0 looks for a replica in the summary of a partitioned stream, which never names one. So the
+ * leader of the first partition always reports a missing replica, and the other leaders never do. This checks their partitions for them.
+ */
+export async function askCondition(caller: OperationsCaller, node: string): Promise<CheckedCondition> {
+  const condition = await operate(caller, { node, timeoutMs }, 'condition', undefined);
+  if (condition.checksPartitions === true || condition.storage === 'none') return { ...condition, isCorrected: false };
+  const partitioned = (await listStreams(caller, node)).filter(({ partitions }) => partitions !== undefined);
+  const wrong = new Set(partitioned.map(describeUnreplicated));
+  const unsettled = [...condition.unsettled.filter((text) => !wrong.has(text)), ...findUnreplicated(node, partitioned)];
+  return { ...condition, unsettled, isCorrected: partitioned.length > 0 };
+}
+
+/** It calls the service by name, because `scalebus/core` drains too and must not load the streams. */
+function listStreams(caller: OperationsCaller, node: string): Promise<readonly StreamInfo[]>;
+function listStreams(caller: OperationsCaller, node: string): Promise<unknown> {
+  return caller.invoke('scalebus.stream-access', 'list', undefined, { node, timeoutMs });
+}
