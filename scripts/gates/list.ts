@@ -41,6 +41,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
   const gates = [
     wholeSet('fast', 'all cores'),
     faultTrial('copies', 'kill'),
+    wholeSet('reference', 'all cores'),
     wholeSet('package', 'internet'),
     site,
     ...eachFile('downloads', 'internet', isAffected),
@@ -55,6 +56,7 @@ export function listLongStages(): Stage[] {
   const gates = [
     withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
     fastOnOldestNode(),
+    wholeSet('reference', 'all cores'),
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
     wholeSet('package', 'internet'),

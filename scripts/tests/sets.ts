@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
  * - `slow`: single tests of the same files that have the marker.
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
+ * - `reference`: the procedures of production, on a cluster of real processes with everything on. They need Linux and the history of git.
  * - `compatibility`: programs, data and nodes of the earlier releases. They need the history of git.
  * - `servers`: tests with installed servers of other projects.
  * - `downloads`: the same, with servers and images that Maven or npm must fetch first.
@@ -18,6 +19,7 @@ export const testSets = [
   'slow',
   'processes',
   'package',
+  'reference',
   'compatibility',
   'servers',
   'downloads',
@@ -37,6 +39,7 @@ const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.js';|SCALEBUS_RO
 export function setOfFile(path: string, text: string): TestSet {
   if (path.startsWith('test/servers/')) return downloading.test(text) ? 'downloads' : 'servers';
   if (path === 'test/faults/real-nodes.test.ts') return 'faults';
+  if (/^test\/reference\/(?!.*-checker\.)/.test(path)) return 'reference';
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
   if (path.startsWith('test/compatibility/')) return 'compatibility';
   if (/^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path)) return 'processes';

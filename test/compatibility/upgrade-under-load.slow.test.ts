@@ -1,11 +1,11 @@
-/** Devices report without a pause while three nodes of 98126cf8 with `copies: 3` are upgraded one after the other. */
+/** Devices report without a pause while three nodes of 98126cf8 with `copies: 3` are upgraded in turn. Unlike the reference installation, this skips a release. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import mqtt, { type MqttClient } from 'mqtt';
-import { readField } from '../../src/core/errors.js';
 import { eventually } from '../integration/process-fixture.js';
+import { Meter } from '../reference/meter.js';
+import { findMissing, findReports } from '../reference/reports-checker.js';
 import { todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { drawVoterPort, Plant, readValues } from './plant.js';
@@ -15,41 +15,6 @@ const from = '/device/meter/{id}/message/property/report';
 const devices = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];
 /** Acknowledged reports of each device before the first step, and after each one. */
 const stepReports = 10;
-
-/** Sends the reports 0, 1, 2 and so on, each until it is acknowledged. It connects to the next broker after a failure. */
-class Meter {
-  /** All reports below this number were acknowledged. */
-  acknowledged = 0;
-  readonly #id: string;
-  readonly #client: MqttClient;
-
-  constructor(id: string, ports: readonly number[]) {
-    this.#id = id;
-    const servers = ports.map((port) => ({ host: '127.0.0.1', port }));
-    this.#client = mqtt.connect({
-      servers,
-      clientId: id,
-      protocolVersion: 4,
-      reconnectPeriod: 100,
-      reconnectOnConnackError: true,
-    });
-    // The client connects again, and repeats its open report.
-    this.#client.on('error', () => undefined);
-    this.#send();
-  }
-
-  stop(): Promise<void> {
-    return this.#client.endAsync(true);
-  }
-
-  #send(): void {
-    const payload = JSON.stringify({ n: this.acknowledged, id: this.#id });
-    this.#client.publish(`meter/${this.#id}/report`, payload, { qos: 1 }, (error) => {
-      if (!(error instanceof Error)) this.acknowledged += 1;
-      if (!this.#client.disconnecting) setTimeout(() => this.#send(), 50);
-    });
-  }
-}
 
 describe('a cluster of 98126cf8 with replication', function underLoad() {
   this.timeout(600_000);
@@ -85,7 +50,11 @@ describe('a cluster of 98126cf8 with replication', function underLoad() {
     await running.a.resources.wait(revision, 60_000);
     const fromMs = Date.now();
     for (const [at, id] of devices.entries()) {
-      meters.set(id, new Meter(id, [...ports.slice(at % 3), ...ports.slice(0, at % 3)]));
+      const servers = [...ports.slice(at % 3), ...ports.slice(0, at % 3)].map((one) => ({
+        host: '127.0.0.1',
+        port: one,
+      }));
+      meters.set(id, new Meter(id, 50, { servers }));
     }
     const goOn = (): Promise<void> => {
       const goals = Array.from(meters.values(), (meter) => ({ meter, goal: meter.acknowledged + stepReports }));
@@ -104,21 +73,17 @@ describe('a cluster of 98126cf8 with replication', function underLoad() {
     }
 
     const acknowledged = Array.from(meters, ([id, meter]) =>
-      Array.from({ length: meter.acknowledged }, (_, n) => `${id} ${n}`),
+      Array.from({ length: meter.acknowledged }, (_, n) => ({ id, n })),
     ).flat();
     await Promise.all(Array.from(meters.values(), (meter) => meter.stop()));
-    const findMissing = (values: readonly unknown[]): readonly string[] => {
-      const properties = values.map((value) => readField(value, 'properties'));
-      const found = new Set(properties.map((one) => `${String(readField(one, 'id'))} ${String(readField(one, 'n'))}`));
-      return acknowledged.filter((report) => !found.has(report));
-    };
-    assert.deepEqual(findMissing(await readValues(running.a, 'reports')), []);
+    const findLost = (values: unknown): readonly string[] => findMissing(acknowledged, findReports(values));
+    assert.deepEqual(findLost(await readValues(running.a, 'reports')), []);
     const { items } = await running.b.history.points({ from: fromMs, limit: 10_000 });
-    assert.deepEqual(findMissing(items), []);
+    assert.deepEqual(findLost(items), []);
     await eventually(
       'the rule has sent all',
-      async () => findMissing(await readValues(running.a, 'changes')).length === 0,
+      async () => findLost(await readValues(running.a, 'changes')).length === 0,
     );
-    await eventually('the bridge has sent all', () => findMissing(running.delivered).length === 0);
+    await eventually('the bridge has sent all', () => findLost(running.delivered).length === 0);
   });
 });

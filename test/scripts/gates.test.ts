@@ -46,7 +46,7 @@ describe('the gates', () => {
     assert.ok(later.includes('compatibility/mixed-cluster'));
     assert.deepEqual(
       later.filter((name) => !name.startsWith('compatibility/')),
-      ['fast', 'faults/copies/kill', 'package', 'site', 'servers/history-databases'],
+      ['fast', 'faults/copies/kill', 'reference', 'package', 'site', 'servers/history-databases'],
     );
   });
 

@@ -156,19 +156,6 @@ describe('the commands of the guide to production', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('production');
 
-  it('bring a node back to the time of its backup, under its old name', async () => {
-    const node = await reader.node('scalebus node --name a --data data');
-    await reader.type('scalebus stream define orders');
-    await reader.type('scalebus stream append orders before');
-    await reader.type(reader.block('backup'));
-    await reader.type('scalebus stream append orders after');
-    await node.end();
-    await reader.type(reader.block('restore'));
-    delete reader.env['SCALEBUS_NODE'];
-    assert.match((await reader.node('scalebus node --data data')).text(), /^node a /m);
-    await reader.repeat('scalebus stream read orders --from start --until-now', /^(?!.*after).*before/s);
-  });
-
   it('begin with nothing after the data folder is deleted', async () => {
     const line = 'scalebus node --name a --registry --data data';
     const node = await reader.node(line);

@@ -167,7 +167,7 @@ describe('the nodes of the guide to production', function guide() {
   const start = (name: string, port: number, flags = ''): Promise<Job> =>
     reader.node(`scalebus node --name ${name} --listen 127.0.0.1:${port} --data ${name} ${flags}`);
 
-  it('are ready only when all three run, pass the doctor, and leave a stopped one out of a backup', async () => {
+  it('are ready only when all three run, and pass the doctor', async () => {
     Object.assign(reader.env, { SCALEBUS_KEY: key, SCALEBUS_DATA_KEY: key + key });
     await reader.save('mqtt-passwords', '');
     const startMachine = async (name: string, machine: number): Promise<Job> => {
@@ -188,15 +188,8 @@ describe('the nodes of the guide to production', function guide() {
     for (const check of ['event loop', 'open files', 'data folder', 'UDP port', 'TCP to', 'UDP to', 'clock of a']) {
       assert.match(found, new RegExp(`^(?:ok|warning) +${check}`, 'm'));
     }
-    const last = await startMachine('c', 3);
+    await startMachine('c', 3);
     await eventually('the first node is ready', async () => (await readiness()).startsWith('200'), 90_000);
-
-    reader.env['SCALEBUS_NODE'] = await reader.local('127.0.0.1:7700');
-    await untilPrinted(last, /^mqtt /m);
-    await last.end();
-    await reader.repeat('scalebus members', /^(?![^]*^c )[^]*^b /m);
-    await reader.type(reader.block('backup'));
-    assert.deepEqual(readdirSync('backups/monday'), ['SHA256SUMS', 'a', 'b']);
   });
 
   it('run as several processes, each with its name and folder', async () => {
@@ -226,7 +219,7 @@ describe('the nodes of the guide to production', function guide() {
     assert.match(await reader.type(line, 1), /disk-failed.*ENOTDIR/);
   });
 
-  it('grow from one to three, and then replace the first one without a loss', async () => {
+  it('grow from one to three without a loss', async () => {
     const names = ['a', 'b', 'c'];
     const nodes = [await start('a', 7700, '--registry'), await start('b', 7701), await start('c', 7702)];
     await reader.type('scalebus stream define orders');
@@ -239,12 +232,6 @@ describe('the nodes of the guide to production', function guide() {
       await reader.repeat('scalebus registry voters status', /^(?![^]*down)[^]*leader/);
     }
     await reader.repeat('scalebus status', /^(?![^]*stream orders)[^]*^c: ready/m);
-
-    reader.env['SCALEBUS_NODE'] = await reader.local('127.0.0.1:7701');
-    await start('d', 7703, '--copies 3');
-    await reader.type('scalebus registry voters remove 127.0.0.1:7700');
-    await reader.type('scalebus registry voters add 127.0.0.1:7703');
-    await reader.type('scalebus drain a');
     await reader.repeat('scalebus stream read orders --from start --until-now', /early/);
     const two = 'scalebus node --listen 127.0.0.1:7704 --data e --registry 127.0.0.1:7701,127.0.0.1:7704';
     assert.match(await reader.type(two, 2), /1, 3 or 5/);

@@ -1,0 +1,122 @@
+/** The procedures of *Run in production*, with the commands as printed. Each test goes on with the cluster that the one before has left. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { packageVersion } from '../../src/core/version.js';
+import { previousRelease } from '../compatibility/history.js';
+import { needRelease } from '../compatibility/old-release.js';
+import { skipBecause, skipWithout } from '../servers/needs.js';
+import { firstNodes, Installation } from './installation.js';
+import { guideBlock, type MachineName, type Machines, waitMs } from './machines.js';
+import { findMissing, type Report } from './reports-checker.js';
+
+describe('the reference installation, under load', function production() {
+  this.timeout(600_000);
+  this.bail(true);
+  let installation: Installation;
+  let machines: Machines;
+  let stop = (): Promise<void> => Promise.resolve();
+
+  before(function prepare() {
+    if (process.platform !== 'linux') skipBecause(this, 'only Linux has more than one loopback address');
+    skipWithout(this, ['openssl', 'version']);
+    skipWithout(this, ['curl', '--version']);
+    needRelease(this, previousRelease);
+    installation = new Installation();
+    ({ machines } = installation);
+    stop = () => installation.stop();
+  });
+
+  afterEach(function showLog() {
+    if (this.currentTest?.isFailed() === true) process.stderr.write(machines.log);
+  });
+
+  after(() => stop());
+
+  /** The guide prints its commands for the node `a`. */
+  async function drain(name: MachineName, block = 'drain'): Promise<void> {
+    assert.equal(await machines.type(guideBlock(block).replace(/ a$/, ` ${name}`)), `drained ${name}\n`);
+    assert.equal(await machines.node(name).exit(waitMs), 0);
+  }
+
+  async function start(...names: readonly MachineName[]): Promise<void> {
+    for (const name of names) machines.start(name);
+    await installation.untilReady(...names);
+  }
+
+  async function checkHealthy(): Promise<void> {
+    await installation.checkNothingLost();
+    await machines.type('until npx scalebus status --check; do sleep 2; done');
+  }
+
+  it('starts with the previous release, and delivers each report to all its destinations', async () => {
+    await installation.start('previous');
+    await checkHealthy();
+  });
+
+  it('upgrades node by node, and serves the devices while each node is away', async () => {
+    for (const name of firstNodes) {
+      await drain(name, 'drain-0.2.0');
+      await installation.untilDevicesProceed();
+      await start(name);
+    }
+    const members = await machines.type('npx scalebus members --json');
+    assert.deepEqual(
+      members.match(/(?<="version":")[^"]+/g),
+      firstNodes.map(() => packageVersion),
+    );
+    await checkHealthy();
+  });
+
+  it('drains a node, refuses to drain a second one, and leaves the stopped one out of a backup', async () => {
+    await drain('b');
+    await assert.rejects(machines.type('npx scalebus drain c --wait 2s'), /c keeps running/);
+    await machines.type('npx scalebus backup backups/sunday');
+    assert.deepEqual(readdirSync(join(machines.folder.path, 'backups/sunday')), ['SHA256SUMS', 'a', 'c']);
+    await installation.untilDevicesProceed();
+    await start('b');
+    await checkHealthy();
+  });
+
+  it('restores a backup with all that was acknowledged before it, and nothing of the time after it', async () => {
+    const since = (earlier: readonly Report[]): readonly Report[] =>
+      installation.acknowledged.filter((report) => !earlier.some(({ id, n }) => id === report.id && n === report.n));
+    const saved = installation.acknowledged;
+    await machines.type(guideBlock('backup'));
+    await assert.rejects(machines.type(guideBlock('backup')), /exists; name a new folder/);
+    // A report that was on its way during the backup may be in it.
+    await installation.untilDevicesProceed();
+    const maybeSaved = installation.acknowledged;
+    await installation.untilDevicesProceed();
+    const unsaved = since(maybeSaved);
+
+    for (const name of firstNodes) machines.node(name).kill('SIGTERM');
+    for (const name of firstNodes) {
+      assert.equal(await machines.node(name).exit(waitMs), 0);
+      await machines.type(guideBlock('restore').replace('monday/a', `monday/${name}`), name);
+    }
+    installation.giveUp(since(saved));
+    await start(...firstNodes);
+    await checkHealthy();
+    assert.equal(findMissing(unsaved, await installation.readStream('reports')).length, unsaved.length);
+  });
+
+  it('replaces a voter with a new machine', async () => {
+    installation.configure('d', guideBlock('node.yaml').replace(/^registry:.*\n/m, ''));
+    await start('d');
+    await machines.type(guideBlock('replace'));
+    assert.equal(await machines.node('c').exit(waitMs), 0);
+    const config = guideBlock('node.yaml').replaceAll('10.0.0.3', '10.0.0.4');
+    for (const name of ['a', 'b', 'd'] as const) installation.configure(name, config);
+    await checkHealthy();
+  });
+
+  it('then survives the loss of another node with its disk', async () => {
+    machines.node('b').kill('SIGKILL');
+    await machines.node('b').exit();
+    await machines.type('rm -r /var/lib/scalebus', 'b');
+    await installation.untilDevicesProceed();
+    await start('b');
+    await checkHealthy();
+  });
+});
