@@ -15,7 +15,7 @@ const changed = listChangedFiles(findBranchPoint() ?? 'HEAD') ?? [];
 const code = changed.filter((path) => /\.tsx?$/.test(path) && existsSync(path));
 const tests = new Map(listTestFiles().map((path) => [path, readFileSync(path, 'utf8')]));
 const affected = findAffected([...changed, 'test/tidy.test.ts', 'test/surface.test.ts'], tests);
-const fast = affected.filter((path) => ['fast', 'docs'].includes(setOfFile(path, tests.get(path) ?? '')));
+const fast = affected.filter((path) => ['fast', 'medium', 'docs'].includes(setOfFile(path, tests.get(path) ?? '')));
 const slow = affected.filter((path) => !fast.includes(path));
 
 const steps: (readonly [name: string, command: readonly string[]])[] = [

@@ -7,11 +7,13 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { chooseGates, type Counts, type Stage } from './gates/gate.js';
+import { listInstalls } from './gates/installs.js';
 import { listCiStages, listLongStages } from './gates/list.js';
 import { Progress } from './gates/progress.js';
 import { hasNamespaces } from './gates/run-command.js';
 import { runGate } from './gates/run-gate.js';
 import { runStages } from './gates/schedule.js';
+import { describeTimes, type Span } from './gates/times.js';
 import { describeCheckout, findBaseOfChange, listChangedFiles } from './tests/changed-files.js';
 import { moveToMainNode } from './tests/main-node.js';
 
@@ -23,10 +25,20 @@ const command = new Command('npm run all --')
   .option('--part <K/N>', 'only the Kth of N parts, so that N machines can share the run', '1/1')
   .option('--resume', 'after the first stage, leave out the gates whose last run has passed')
   .option('--list', 'print the gates, and run nothing')
+  .option('--installs', 'print the programs that the gates need, and run nothing')
   .parse();
-const flags = command.opts<{ long?: true; since?: string; part: string; resume?: true; list?: true }>();
+const flags = command.opts<{
+  long?: true;
+  since?: string;
+  part: string;
+  resume?: true;
+  list?: true;
+  installs?: true;
+}>();
 const stages = chooseStages();
-if (flags.list) for (const { name } of stages.flatMap(({ gates }) => gates)) console.log(name);
+const names = stages.flatMap(({ gates }) => gates.map(({ name }) => name));
+if (flags.installs) console.log(listInstalls(names).join('\n'));
+else if (flags.list) console.log(names.join('\n'));
 else await run();
 
 function chooseStages(): Stage[] {
@@ -59,10 +71,13 @@ async function run(): Promise<void> {
 
   const results: Counts[] = [];
   const failed: string[] = [];
+  const spans: Span[] = [];
   await runStages(stages, machine, async (gate) => {
     const pass = earlier.get(gate.name);
     if (pass !== undefined) console.log(`== ${gate.name} has passed at ${pass.commit}`);
+    const startSeconds = process.uptime();
     const counts = pass?.counts ?? (await runGate(gate, machine, folder));
+    if (pass === undefined) spans.push({ gate: gate.name, startSeconds, endSeconds: process.uptime() });
     results.push(counts);
     if (counts.failed > 0) failed.push(gate.name);
     else if (pass === undefined && counts.passed > 0) progress.add({ gate: gate.name, commit, counts });
@@ -70,8 +85,8 @@ async function run(): Promise<void> {
   });
 
   const sum = (kind: keyof Counts): number => results.reduce((total, counts) => total + counts[kind], 0);
-  const all = stages.flatMap(({ gates }) => gates).length;
-  console.log(`== ${results.length} of ${all} gates took ${process.uptime().toFixed(0)} s`);
+  for (const line of describeTimes(stages, spans)) console.log(`== ${line}`);
+  console.log(`== ${results.length} of ${names.length} gates took ${process.uptime().toFixed(0)} s`);
   if (failed.length === 0) rmSync(folder, { recursive: true });
   else console.log(`== FAILED: ${failed.join(', ')}. --resume leaves out the tests that have passed`);
   const skipped = sum('skipped') > 0 ? `, ${sum('skipped')} skipped` : '';

@@ -33,6 +33,7 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm test
+      - run: npm run test:set -- medium
 
   checks:
     runs-on: ubuntu-24.04

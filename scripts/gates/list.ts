@@ -17,6 +17,8 @@ const compileBench = "import { compile } from './bench/harness/compile.ts'; awai
 
 /** A dead link fails it. It is too slow for the first stage. */
 const site = check('site', 'npm run docs:build');
+/** The list of public names stands for the reference of the API. */
+const sourcesOfSite = /\.md$|^docs\/|^scripts\/site|^test\/surface\.txt$|^package-lock\.json$/;
 
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
@@ -33,20 +35,25 @@ const costlySeeds = 40;
 /**
  * The stages that each change must pass.
  *
- * @param changed - The files of the change. If they are not known, all tests with servers run.
+ * @param changed - The files of the change. If they are not known, the site is built and all tests with servers run.
  */
 export function listCiStages(changed: readonly string[] | undefined): Stage[] {
   const isAffected = (path: string): boolean =>
     changed === undefined || isServerTestAffected(path, readFileSync(path, 'utf8'), changed);
   const gates = [
     wholeSet('fast', 'all cores'),
+    wholeSet('medium', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('reference', 'all cores'),
     wholeSet('package', 'internet'),
-    site,
+    ...(changed === undefined || changed.some((path) => sourcesOfSite.test(path)) ? [site] : []),
     ...eachFile('downloads', 'internet', isAffected),
-    ...eachFile('compatibility', 'loopback'),
+    ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map((gate) =>
+      withVariables('SCALEBUS_RELEASES=previous', gate),
+    ),
     ...eachFile('servers', 'loopback', isAffected),
+    ...listSlowGates().filter(({ name }) => name === 'slow/state'),
+    seeds('one-each', '--seeds 1'),
   ];
   return [listFirstStage(), { gates }];
 }
@@ -55,7 +62,9 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
 export function listLongStages(): Stage[] {
   const gates = [
     withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
-    fastOnOldestNode(),
+    withVariables('FUZZ_FRAMES=1000000', wholeSet('medium', 'all cores')),
+    onOldestNode('fast'),
+    onOldestNode('medium'),
     wholeSet('reference', 'all cores'),
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
@@ -95,15 +104,21 @@ function check(name: string, command: string): Gate {
   return { name, command, needs: 'core', limitSeconds: 600 };
 }
 
-/** The command of the README, on the oldest Node.js that is supported. */
-function fastOnOldestNode(): Gate {
+/** A test either builds no release, or follows `SCALEBUS_RELEASES`, or is about one older release. */
+function needsNoOlderBuild(path: string): boolean {
+  const text = readFileSync(path, 'utf8');
+  return !text.includes('needRelease(') || /\b(?:selectBuilds|previousRelease)\b/.test(text);
+}
+
+/** A set on the oldest Node.js that is supported. */
+function onOldestNode(set: TestSet): Gate {
   const program = process.version.startsWith('v20.') ? process.execPath : process.env['NODE_20'];
   const skip = `echo 'skipped: NODE_20 does not name the program of Node.js 20'; echo '{"passed":0,"failed":0,"skipped":1}' >"$TEST_COUNTS"`;
   const command =
     program === undefined
       ? skip
-      : `NODE_24= PATH=${quote(dirname(program))}:"$PATH" ${wholeSet('fast', 'all cores').command}`;
-  return { name: 'node-20', command, needs: 'all cores', limitSeconds: 900, counts: true };
+      : `NODE_24= PATH=${quote(dirname(program))}:"$PATH" ${wholeSet(set, 'all cores').command}`;
+  return { name: `node-20/${set}`, command, needs: 'all cores', limitSeconds: 900, counts: true };
 }
 
 /** Debian's PostgreSQL is some years old. */

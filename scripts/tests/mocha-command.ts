@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { basename, dirname } from 'node:path/posix';
 import { simulationFlags, thriftyFlags } from './engine-flags.js';
-import { slowMarker, type TestSet } from './sets.js';
+import { isParallel, slowMarker, type TestSet } from './sets.js';
 
 /** Each worker loads the source once more, so more of them save nothing. */
 const workersMax = 8;
@@ -14,13 +14,12 @@ const workersMax = 8;
 export function mochaCommand(set: TestSet, files: readonly string[], flags: readonly string[] = []): string[] {
   const words = [process.execPath, 'node_modules/mocha/bin/mocha.js'];
   const hasFilter = flags.some((flag) => /^(?:-g|-f|--f?grep)\b/.test(flag));
-  if (set === 'fast' && !hasFilter) words.push('--fgrep', slowMarker, '--invert');
+  if (isParallel(set) && !hasFilter) words.push('--fgrep', slowMarker, '--invert');
   if (set === 'slow' && !hasFilter) words.push('--fgrep', slowMarker);
-  const isMostlySimulated = set === 'fast' || set === 'slow';
+  const isMostlySimulated = isParallel(set) || set === 'slow';
   if (isMostlySimulated) words.push('--require', './scripts/tests/usual-speed.ts');
   words.push(...(isMostlySimulated ? simulationFlags : thriftyFlags).map((flag) => `--node-option=${flag}`));
-  // Fast tests take free ports and look for no seeds, so those of two workers never meet.
-  const workers = set === 'fast' ? Math.min(availableParallelism(), workersMax, files.length) : 1;
+  const workers = isParallel(set) ? Math.min(availableParallelism(), workersMax, files.length) : 1;
   if (workers > 1) words.push('--parallel', '--jobs', String(workers));
   return [...words, ...filesToPatterns(files), ...flags];
 }

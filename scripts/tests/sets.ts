@@ -4,7 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 /**
  * - `docs`: the documents, the structure of the source and the list of public names.
  * - `fast`: `npm test`.
- * - `slow`: single tests of the same files that have the marker.
+ * - `medium`: files of the same kind that take too long for it. `medium-files.txt` lists them.
+ * - `slow`: single tests of the files of these two that have the marker.
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
  * - `reference`: the procedures of production, on a cluster of real processes with everything on. They need Linux and the history of git.
@@ -16,6 +17,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 export const testSets = [
   'docs',
   'fast',
+  'medium',
   'slow',
   'processes',
   'package',
@@ -29,8 +31,17 @@ export const testSets = [
 /** The name of a set. */
 export type TestSet = (typeof testSets)[number];
 
-/** In the title of a test or suite, this moves it from `fast` to `slow`. */
+/** In the title of a test or suite, this moves it from `fast` or `medium` to `slow`. */
 export const slowMarker = '@slow';
+
+/** The files of the set `medium`. */
+export const mediumFiles: readonly string[] =
+  readFileSync(new URL('medium-files.txt', import.meta.url), 'utf8').match(/^test\/\S+/gm) ?? [];
+
+/** The tests of these sets take free ports and look for no seeds, so those of two workers never meet. */
+export function isParallel(set: TestSet): boolean {
+  return set === 'fast' || set === 'medium';
+}
 
 /** The imports with which a test of servers fetches something, and the variable that names a server outside. */
 const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.js';|SCALEBUS_ROCKETMQ/;
@@ -43,6 +54,7 @@ export function setOfFile(path: string, text: string): TestSet {
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
   if (path.startsWith('test/compatibility/')) return 'compatibility';
   if (/^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path)) return 'processes';
+  if (mediumFiles.includes(path)) return 'medium';
   return /^test\/(?:docs\/|tidy\.|surface\.)/.test(path) ? 'docs' : 'fast';
 }
 
@@ -59,6 +71,6 @@ export function filesOfSet(set: TestSet): string[] {
   return listTestFiles().filter((path) => {
     const text = readFileSync(path, 'utf8');
     const fileSet = setOfFile(path, text);
-    return set === 'slow' ? fileSet === 'fast' && text.includes(slowMarker) : fileSet === set;
+    return set === 'slow' ? isParallel(fileSet) && text.includes(slowMarker) : fileSet === set;
   });
 }

@@ -4,8 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { chooseGates, type Stage } from '../../scripts/gates/gate.js';
+import { listInstalls } from '../../scripts/gates/installs.js';
 import { listCiStages, listLongStages } from '../../scripts/gates/list.js';
 import { Progress } from '../../scripts/gates/progress.js';
+import { describeTimes } from '../../scripts/gates/times.js';
 import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.js';
 import { filesOfSet, testSets } from '../../scripts/tests/sets.js';
 import { readNamedBlock } from '../docs/snippets.js';
@@ -46,12 +48,49 @@ describe('the gates', () => {
     assert.ok(later.includes('compatibility/mixed-cluster'));
     assert.deepEqual(
       later.filter((name) => !name.startsWith('compatibility/')),
-      ['fast', 'faults/copies/kill', 'reference', 'package', 'site', 'servers/history-databases'],
+      [
+        'fast',
+        'medium',
+        'faults/copies/kill',
+        'reference',
+        'package',
+        'servers/history-databases',
+        'slow/state',
+        'seeds/one-each',
+      ],
     );
   });
 
+  it('of CI build only the previous release', () => {
+    const gates = listCiStages([])
+      .flatMap((stage) => stage.gates)
+      .filter(({ name }) => name.startsWith('compatibility/'));
+    assert.ok(gates.every(({ command }) => command.startsWith('SCALEBUS_RELEASES=previous ')));
+    const has = (name: string): boolean => gates.some((gate) => gate.name === `compatibility/${name}`);
+    assert.deepEqual(['data-folders', 'offers', 'one-cluster', 'zones'].map(has), [true, true, false, false]);
+  });
+
+  it('get only the servers that they need', () => {
+    const serversOf = (stages: readonly Stage[]): unknown =>
+      listInstalls(namesOf(stages))
+        .join(' ')
+        .match(/maven|influxdb|chromium|THINGSBOARD/g);
+    assert.equal(serversOf(listCiStages(['src/features/jobs/start.ts'])), null);
+    assert.deepEqual(serversOf(listCiStages(['src/features/history/start.ts'])), ['influxdb']);
+    assert.deepEqual(serversOf(long), ['maven', 'influxdb', 'chromium', 'THINGSBOARD']);
+  });
+
+  it('have their times summed for each stage and kind', () => {
+    const spans = [
+      { gate: 'lint', startSeconds: 1, endSeconds: 10 },
+      { gate: 'slow/state', startSeconds: 10, endSeconds: 40 },
+      { gate: 'slow/cluster', startSeconds: 20, endSeconds: 30 },
+    ];
+    assert.deepEqual(describeTimes(long, spans), ['stage 1 took 9 s: lint 9 s', 'stage 2 took 30 s: slow 40 s']);
+  });
+
   it('of CI run the commands of the README that test the project and build its site', () => {
-    const commands = listCiStages([]).flatMap(({ gates }) => gates.map(({ command }) => command));
+    const commands = listCiStages(['docs/guide/rules.md']).flatMap(({ gates }) => gates.map(({ command }) => command));
     const printed = readNamedBlock('README.md', 'clone').match(/^npm(?: \w+)+/gm);
     assert.deepEqual(printed, ['npm start', 'npm test', 'npm run docs']);
     assert.ok(commands.some((one) => one.startsWith('npm test -- ')));

@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { findAffected, isServerTestAffected } from '../../scripts/tests/affected.js';
-import { filesOfSet, listTestFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
+import { filesOfSet, listTestFiles, mediumFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
 
 describe('the sets of tests', () => {
   it('have every test file', () => {
     assert.deepEqual([...new Set(testSets.flatMap(filesOfSet))].toSorted(), listTestFiles());
+  });
+
+  it('have each file that is listed as medium, so that none returns to npm test by a new name', () => {
+    assert.deepEqual(filesOfSet('medium'), mediumFiles.toSorted());
   });
 
   it('follow from the path of a file', () => {

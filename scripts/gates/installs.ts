@@ -1,0 +1,37 @@
+/** The programs of other projects that gates need. `.ci/run` installs them. */
+
+/**
+ * Each entry begins with its source. `apt` is followed by packages of Debian, and `pip` by a variable and a file of requirements.
+ * `conda` is followed by a variable, a package of conda-forge, and the path in the package that the variable names.
+ */
+const installs: readonly (readonly [gates: RegExp, install: string])[] = [
+  [/./, 'conda NODE_24 nodejs=24 bin/node'],
+  [/^package$|bridge-kafka/, 'conda NODE_22 nodejs=22 bin/node'],
+  [/^package$|^node-20/, 'conda NODE_20 nodejs=20.19 bin/node'],
+  [/^servers\/.*databases/, 'conda MYSQLD mysql-server bin/mysqld'],
+  [/^servers\/workflows/, 'conda ACTIONLINT actionlint bin/actionlint'],
+  [/deployment-/, 'conda HELM kubernetes-helm bin/helm'],
+  [/^postgres-current$/, 'conda POSTGRES_CURRENT postgresql bin'],
+  [/./, 'apt iproute2 e2fsprogs curl openssl'],
+  // These are small, and the tests of many guides use them.
+  [/^(?:package|servers|downloads|bench)\b/, 'apt mosquitto mosquitto-clients python3-paho-mqtt netcat-openbsd socat'],
+  [/^downloads\/(?:java|bridge-)|^bench$/, 'apt default-jdk-headless maven'],
+  [/^servers\/registry-|^bench$/, 'apt zookeeper etcd-server'],
+  [/^servers\/.*(?:databases|sql|registry-)|^bench$/, 'apt mariadb-server'],
+  [/^servers\/.*(?:databases|sql|registry-)|^package$|^bench$/, 'apt postgresql'],
+  [/^servers\/databases/, 'apt pgbouncer'],
+  [/^servers\/(?:bridge-.*http|history-)/, 'apt influxdb clickhouse-server'],
+  [/^servers\/bridge-jetstream|\bbench\b/, 'apt nats-server'],
+  [/^servers\/bridge-redis|\bbench\b/, 'apt redis-server'],
+  [/^servers\/(?:browser|console)/, 'apt chromium'],
+  [/^servers\/.*device/, 'apt libcoap3-bin python3-pymodbus python3-serial-asyncio'],
+  [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream'],
+  [/^(?:servers|downloads)\/deployment/, 'apt prometheus docker-compose systemd'],
+  [/^servers\/thingsboard/, 'apt python3-venv'],
+  [/^servers\/thingsboard/, 'pip THINGSBOARD_PYTHON test/servers/thingsboard/requirements.txt'],
+];
+
+/** What the gates with these names need, as lines for `.ci/run`. */
+export function listInstalls(gates: readonly string[]): string[] {
+  return installs.flatMap(([pattern, install]) => (gates.some((name) => pattern.test(name)) ? install : []));
+}
