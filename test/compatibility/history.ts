@@ -33,6 +33,14 @@ export const earlyRelease: Release = '23bcc59';
 /** The release with which the bench compares today. */
 export const baselineRelease: Release = '23bcc59';
 
+/** The releases among `wanted` that this run builds. With `SCALEBUS_RELEASES=previous` that is only the previous one, which saves minutes. */
+export function selectBuilds(wanted: readonly Release[]): readonly Release[] {
+  const choice = process.env['SCALEBUS_RELEASES'] ?? 'all';
+  if (choice === 'previous') return wanted.filter((release) => release === previousRelease);
+  if (choice !== 'all') throw new Error(`SCALEBUS_RELEASES is '${choice}': give previous or all`);
+  return wanted;
+}
+
 /** Says why a release cannot be read here; `undefined` when it can. */
 export function findObstacle(release: Release): string | undefined {
   try {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { earlyRelease, recordedReleases, todayFolder } from './history.js';
+import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { Plant, readValues } from './plant.js';
 import { loadPackage, loadSources, type Product } from './product.js';
@@ -14,7 +14,7 @@ import { assertNoLoss } from './record-file.js';
 
 const handled = { level: 'handled' } as const;
 
-for (const release of recordedReleases) {
+for (const release of selectBuilds(recordedReleases)) {
   describe(`${release} and today`, function mixedCluster() {
     this.timeout(180_000);
     const folders: string[] = [];

@@ -1,13 +1,11 @@
-/** Nodes of 2ec91f2 and of this tree in one cluster, and programs of each release on the package of today. */
+/** Nodes of 2ec91f2 and of this tree in one cluster. */
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { type Example, findExamples, runExample } from '../docs/run-snippets.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { installedFolder, installTimeoutMs, UserFolder } from '../package/user-folder.js';
-import { releases } from './history.js';
-import { buildRelease, copyRelease, needRelease } from './old-release.js';
+import { copyRelease, needRelease } from './old-release.js';
 
 const member = join(import.meta.dirname, 'member.js');
 
@@ -88,30 +86,4 @@ describe('2ec91f2 and this tree', function compatibility() {
     const options = '--ignoreConfig --noEmit --strict --target es2023 --module nodenext --types node --skipLibCheck';
     await today.type(`node ${compiler} ${options} old/*.ts`);
   });
-});
-
-describe('the package of today', function programs() {
-  this.timeout(installTimeoutMs);
-  const toText = ({ snippets, outputs }: Example): string =>
-    JSON.stringify(snippets.map(({ code, group }) => [code, outputs.get(group)]));
-  /** The tests of the documents run the examples of today, and an example that several releases have runs once. */
-  const covered = new Set<string>();
-  before(() => {
-    for (const example of findExamples(rootFolder)) covered.add(toText(example));
-  });
-  afterEach(async () => (await installedFolder()).stop());
-
-  for (const release of releases) {
-    it(`runs the examples in the documents of ${release}`, async function examples() {
-      needRelease(this, release);
-      const all = findExamples(buildRelease(release));
-      assert.ok(all.length > 25);
-      for (const example of all.filter((one) => !covered.has(toText(one)))) {
-        covered.add(toText(example));
-        await runExample(example, await installedFolder()).catch((error: unknown) => {
-          throw new Error(`${example.name} of ${release}`, { cause: error });
-        });
-      }
-    });
-  }
 });

@@ -6,11 +6,11 @@ import { promisify } from 'node:util';
 import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, packageVersion } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { releases, releasesWithPartitions, todayFolder } from './history.js';
+import { releases, releasesWithPartitions, selectBuilds, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
-for (const release of releases) {
+for (const release of selectBuilds(releases)) {
   describe(`the versions in a cluster of ${release} and today`, function versions() {
     this.timeout(180_000);
     const nodes: ClusterNode[] = [];
