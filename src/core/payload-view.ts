@@ -32,9 +32,8 @@ export class PayloadView {
   /**
    * Lets go of a long payload that the receiver has read. Only the link that owns the view calls it, so the views of a program's own links
    * need not have it.
-   * @internal
    */
-  release(): void {
+  release?(): void {
     if (this.bytes.length > keptBytesMax) this.set(emptyBytes, 0, 0, 0);
   }
 
@@ -63,4 +62,9 @@ export class PayloadView {
   get dataLength(): number {
     return this.dataEnd - this.dataStart;
   }
+}
+
+/** A view that the package has made, which always has `release`. */
+export interface ReleasableView extends PayloadView {
+  release(): void;
 }

@@ -6,6 +6,7 @@ import type { Access } from '../cluster/access/api.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
 import type { UnreadBytes } from '../io/transport/unread-bytes.js';
+import type { ReleasableView } from '../core/payload-view.js';
 import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeStorage } from '../io/storage/api.js';
@@ -29,7 +30,7 @@ export interface HostParts {
   /** What survives a restart. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
   readonly storage: NodeStorage | undefined;
   /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
-  links(): Links;
+  links(): Links<ReleasableView>;
   /**
    * Registers what must stop with the node. `stop` runs at the beginning of the node's `stop()`, while bus and calls still work, and newer
    * modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it. The returned function removes it again, for

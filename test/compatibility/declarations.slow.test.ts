@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import ts from 'typescript';
 import { findBreaks } from './compare-declarations.js';
-import { releases, todayFolder } from './history.js';
+import { type Release, releases, selectBuilds, todayFolder } from './history.js';
 import { declareRelease, emitDeclarations, needRelease, releaseCache } from './old-release.js';
-import { entries } from './read-types.js';
+import { createProgram, entries } from './read-types.js';
 import { assertNoLoss } from './record-file.js';
 
 /** Types that only the package makes. */
@@ -15,9 +16,25 @@ const handles = ['ClusterNode', 'HostNode', 'HostParts', 'NodeParts'];
 const accepted = [
   // The type of `packageVersion` is its text, which each release changes.
   /^scalebus(?:\/core)?:packageVersion can now be "/,
-  // 98126cf8 declared this inner method of a link, and so refused the own links of earlier programs. It still exists when a program runs.
-  / \.payload \.release is gone$/,
 ];
+
+/** The files in `programs`, each with the releases that compiled it. The comparison cannot judge generic types, so the compiler does. */
+const programs: Readonly<Record<string, readonly Release[]>> = {
+  'generic-calls.ts': ['2ec91f2', '23bcc59', '98126cf8'],
+  'own-links.ts': ['23bcc59', '66c365bb'],
+  'released-views.ts': ['98126cf8'],
+  'schema-calls.ts': ['66c365bb'],
+};
+
+function compile(folder: string, names: readonly string[]): readonly string[] {
+  const files = names.map((name) => join(import.meta.dirname, 'programs', name));
+  const program = createProgram(files, { scalebus: [join(folder, 'index.d.ts')] });
+  return files.flatMap((file) =>
+    program
+      .getSemanticDiagnostics(program.getSourceFile(file) ?? assert.fail(file))
+      .map(({ messageText }) => `${file}: ${ts.flattenDiagnosticMessageText(messageText, '\n')}`),
+  );
+}
 
 describe('the declarations of today', function declarations() {
   this.timeout(180_000);
@@ -30,7 +47,17 @@ describe('the declarations of today', function declarations() {
   });
   after(() => rmSync(today, { recursive: true }));
 
-  for (const release of releases) {
+  it('compile the generic helpers and the links of earlier programs', () => {
+    assertNoLoss(compile(today, Object.keys(programs)));
+  });
+
+  for (const release of selectBuilds(releases)) {
+    it(`are tested with programs that ${release} compiled`, function compileOld() {
+      needRelease(this, release);
+      const names = Object.keys(programs).filter((name) => programs[name]?.includes(release));
+      assert.deepEqual(compile(declareRelease(release), names), []);
+    });
+
     it(`give all that ${release} gave, and need no more`, function compare() {
       needRelease(this, release);
       const old = declareRelease(release);

@@ -28,7 +28,7 @@ const primitives = ts.TypeFlags.String | ts.TypeFlags.Number | ts.TypeFlags.BigI
 const told = primitives | ts.TypeFlags.StringLiteral | ts.TypeFlags.NumberLiteral | ts.TypeFlags.Null;
 
 /** Reads files with the options of a strict program. */
-export function createProgram(files: readonly string[]): ts.Program {
+export function createProgram(files: readonly string[], paths: ts.MapLike<string[]> = {}): ts.Program {
   return ts.createProgram(files, {
     strict: true,
     exactOptionalPropertyTypes: true,
@@ -36,6 +36,7 @@ export function createProgram(files: readonly string[]): ts.Program {
     target: ts.ScriptTarget.ES2023,
     lib: ['lib.es2023.d.ts'],
     types: ['node'],
+    paths,
   });
 }
 

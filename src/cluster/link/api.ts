@@ -2,20 +2,23 @@ import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { PayloadView } from '../../core/payload-view.js';
 
+/** The compiler compares a plain callback in one direction only, and would then refuse a program's own links in place of those of a node. */
+type Bivariant<Callback> = Callback & object;
+
 /**
  * The links of this node: one connection to each peer, over which all data between nodes travels. A link carries RSocket streams. Users
- * of this interface never see frames or sockets.
+ * of this interface never see frames or sockets. `View` is the type of received payloads.
  */
-export interface Links {
+export interface Links<View = PayloadView> {
   readonly self: NodeId;
   /** Every link that is up: peers, guests and RSocket clients. */
-  links(): readonly Link[];
+  links(): readonly Link<View>[];
   /** The link to the peer of this name that is up now. */
-  findLink(name: string): Link | undefined;
+  findLink(name: string): Link<View> | undefined;
   /** Reports links that come up and go down. `up` and `down` alternate for one peer. The listener is never called inside this call. */
-  listen(listener: (event: LinkEvent) => void): Unlisten;
+  listen(listener: (event: LinkEvent<View>) => void): Unlisten;
   /** Accepts the streams of one kind that peers open. Each kind has one acceptor; a second one throws. */
-  serve(kind: StreamKind, accept: StreamAcceptor): Unlisten;
+  serve(kind: StreamKind, accept: Bivariant<StreamAcceptor<View>>): Unlisten;
   /**
    * Sends one request to a node that may have no link yet, and receives its answer. It uses the link, or a short-lived connection.
    * `done` is called exactly once, within `timeoutMs`, never inside this call; `undefined` means that no answer came.
@@ -67,12 +70,12 @@ export interface LinkPeer extends NodeId {
 export type LinkEnd = 'left' | 'replaced' | 'closed' | 'reset' | 'silent' | 'protocol' | 'stopped';
 
 /** A change of one link. */
-export type LinkEvent =
-  | { readonly kind: 'up'; readonly link: Link }
-  | { readonly kind: 'down'; readonly link: Link; readonly reason: LinkEnd };
+export type LinkEvent<View = PayloadView> =
+  | { readonly kind: 'up'; readonly link: Link<View> }
+  | { readonly kind: 'down'; readonly link: Link<View>; readonly reason: LinkEnd };
 
 /** One connection to one peer. After it went down it stays down: a reconnect makes a new `Link`. */
-export interface Link {
+export interface Link<View = PayloadView> {
   /** Unique in this process, and larger for later links. */
   readonly id: number;
   readonly peer: LinkPeer;
@@ -85,7 +88,7 @@ export interface Link {
    * Opens a stream. Returns `'down'` or `'full'` (the limit of streams) when nothing was sent; then the peer has certainly not run it.
    * The caller MUST NOT change payload bytes after this call, nor after `next`: long payloads are sent without a copy.
    */
-  open(request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full';
+  open(request: StreamRequest, sink: StreamSink<View>): Stream<View> | 'down' | 'full';
   /** Ends the link, for example after a peer sent something that no correct node sends. */
   close(reason: LinkEnd): void;
 }
@@ -105,8 +108,8 @@ export interface StreamRequest {
 }
 
 /** One stream as this side uses it. After the stream ended, every method does nothing. */
-export interface Stream {
-  readonly link: Link;
+export interface Stream<View = PayloadView> {
+  readonly link: Link<View>;
   /** Items that may be sent now: as many as the peer requested, or 0 while too many bytes wait on the link. */
   readonly credit: number;
   /** Optional. True if `open` has copied the request, so that the link keeps no reference to its bytes. */
@@ -130,9 +133,9 @@ export interface Stream {
 }
 
 /** Receives what happens on a stream. The methods MUST NOT throw. `onComplete`, `onFail` and `onCancel` are called at most once. */
-export interface StreamSink {
+export interface StreamSink<View = PayloadView> {
   /** One item came. The view and its bytes are valid only during the call. */
-  onNext(payload: PayloadView): void;
+  onNext(payload: View): void;
   /** The peer sends no more items. */
   onComplete(): void;
   /** The stream failed; both directions ended. */
@@ -152,19 +155,19 @@ export type StreamFault =
   | { readonly kind: 'link'; readonly reason: LinkEnd; readonly written: boolean };
 
 /** A stream that a peer opened, as its acceptor sees it. */
-export interface IncomingStream {
+export interface IncomingStream<View = PayloadView> {
   readonly interaction: Interaction;
-  readonly stream: Stream;
+  readonly stream: Stream<View>;
   /** The format of the request's metadata. `scalebus`: that of the stream's kind. `composite`: RSocket composite metadata. */
   readonly metadataForm: 'scalebus' | 'composite';
   /** The request's metadata and data, valid only during the call. */
-  readonly payload: PayloadView;
+  readonly payload: View;
   /** Items that may be sent at once: the requester's first request-n. */
   readonly credit: number;
 }
 
 /** Accepts a stream and returns the sink that listens to it. It MUST NOT throw. To refuse, call `stream.fail` and return any sink. */
-export type StreamAcceptor = (incoming: IncomingStream) => StreamSink;
+export type StreamAcceptor<View = PayloadView> = (incoming: IncomingStream<View>) => StreamSink<View>;
 
 /** RSocket 1.0 stream error codes (Error Codes), as `Stream.fail` and `StreamFault` carry them. */
 export const streamErrorCodes = {

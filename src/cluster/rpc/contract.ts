@@ -58,10 +58,16 @@ export interface InferredMethod<Kind extends MethodKind, In, Out, Sent, Returned
 /** What the caller of a method gives. `Extract` admits the fields that a schema adds, which the compiler would refuse in a literal. */
 export type MethodInput<Method> =
   Method extends MethodDefinition<MethodKind, infer In, unknown>
-    ? Required<Method> extends { readonly given: { readonly input: infer Sent } }
-      ? Sent | Extract<In, Sent>
-      : In
+    ?
+        | (Required<Method> extends { readonly given: { readonly input: infer Sent } } ? Sent | Extract<In, Sent> : In)
+        | GenericInput<Method, In>
     : never;
+
+/**
+ * Lets a generic function pass the `In` of a method that it does not know. The compiler assigns nothing to an unresolved conditional type,
+ * but resolves an index by its constraint. For a known method this adds nothing to `MethodInput`.
+ */
+type GenericInput<Method, In> = { input: In }['given' extends keyof Method ? never : 'input'];
 
 /** What the caller of a method gets. */
 export type MethodOutput<Method> = Method extends MethodDefinition<MethodKind, unknown, infer Out> ? Out : never;
