@@ -9,11 +9,19 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { earlyRelease, recordedReleases, releasesWithCopies, todayFolder } from './history.js';
+import {
+  earlyRelease,
+  recordedReleases,
+  releasesWithCopies,
+  releasesWithPartitions,
+  selectBuilds,
+  todayFolder,
+} from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { checkFleet, writeFleet } from './fleet-data.js';
 import { definitions, drawVoterPort, Plant, readValues } from './plant.js';
 import { loadPackage, loadSources, type Product } from './product.js';
+import { ServiceData } from './service-data.js';
 
 /** The key of an account. It looks like a placeholder, but 23bcc59 took it as it is. Later releases need `$${` for that. */
 const literalKey = '${ADMIN_PASSWORD}';
@@ -21,12 +29,13 @@ const handled = { level: 'handled' } as const;
 const session = { clientId: 'reader', clean: false } as const;
 const order = { text: 'größe', bytes: Uint8Array.of(1, 2), list: [1.5, null] };
 
-for (const release of recordedReleases) {
+for (const release of selectBuilds(recordedReleases)) {
   describe(`data folders of ${release}`, function dataFolders() {
-    this.timeout(180_000);
+    this.timeout(300_000);
     const voterPort = releasesWithCopies.includes(release) ? drawVoterPort() : undefined;
     let folder: string | undefined;
     let written: Written;
+    let services: ServiceData | undefined;
     let old: Product;
     let today: Product;
 
@@ -34,10 +43,13 @@ for (const release of recordedReleases) {
       needRelease(this, release);
       folder = mkdtempSync(join(tmpdir(), 'scalebus-data-'));
       old = await loadPackage(buildRelease(release));
-      written = await writeEverything(old, folder, release === earlyRelease ? literalKey : `$${literalKey}`, voterPort);
+      if (releasesWithPartitions.includes(release)) services = await ServiceData.start();
+      const key = release === earlyRelease ? literalKey : `$${literalKey}`;
+      written = await writeEverything(old, folder, { key, voterPort, services });
       today = await loadSources(todayFolder);
     });
     after(() => {
+      services?.stop();
       if (folder !== undefined) rmSync(folder, { recursive: true });
     });
 
@@ -68,6 +80,7 @@ for (const release of recordedReleases) {
           plant = new Plant(product, product, join(written.folder, kind), voterPort);
           await plant.start();
           if (kind === 'running') await upgradeEachNode(plant, today, written.revision);
+          services?.forgetMessages();
           await plant.a.resources.wait(written.revision, 60_000);
         });
         after(() => plant.stop());
@@ -79,7 +92,10 @@ for (const release of recordedReleases) {
             states.filter(({ state }) => state !== 'ready'),
             [],
           );
-          assert.equal(new Set(states.map(({ id }) => id)).size, written.fleet === undefined ? 13 : 14);
+          assert.equal(
+            new Set(states.map(({ id }) => id)).size,
+            (written.fleet === undefined ? 13 : 14) + (services?.resourceCount ?? 0),
+          );
           assert.deepEqual(await plant.apply(plant.b), []);
           assert.deepEqual(plant.limits.at(-1), { ordersMax: 20, snake_case: 'kept', after: '30s' });
         });
@@ -158,6 +174,19 @@ for (const release of recordedReleases) {
             checkFleet(plant.b, written.fleet ?? assert.fail()));
         }
 
+        if (releasesWithPartitions.includes(release)) {
+          const data = (): ServiceData => services ?? assert.fail();
+          it('have a stream with partitions, and each key stays in its partition', () => data().checkStream(plant.b));
+          it('have a history with partitions, and its days with few readings', () => data().checkHistory(plant.b));
+          it('have a delayed run, which still waits', () => data().checkDelayedRun(plant.b));
+          it('give the first answer for an idempotency key', () => data().checkAnswer(today, plant.b));
+          it('have the value of the last acknowledged report', () => data().checkLatestValue(plant.b));
+          it('have the audit log', () => data().checkAudit(today, plant.b));
+          // A running node stores its counts only once a minute, so the backup may lack them.
+          if (kind !== 'backup') it('have the usage of a tenant', () => data().checkUsage(today, plant.b));
+          it('send the queued messages of a receiver and of a rule', () => data().checkMessages());
+        }
+
         it('have alarms and the state of rules', async () => {
           assert.deepEqual((await today.clusterAlarms(plant.b).list({})).alarms, written.alarms);
           const rise = firstValueFrom(plant.b.bus.observe('/rise/t1'));
@@ -226,8 +255,15 @@ const orderKeys = ['1', '2', '3', '4', '5', '6', '7', '8'];
 
 type Written = Awaited<ReturnType<typeof writeEverything>>;
 
+/** What differs between the releases. */
+interface Variant {
+  readonly key: string;
+  readonly voterPort: number | undefined;
+  readonly services: ServiceData | undefined;
+}
+
 /** Leaves the folders `stopped`, `backup` and `running`, and returns what the old release itself says about their content. */
-async function writeEverything(old: Product, folder: string, key: string, voterPort: number | undefined) {
+async function writeEverything(old: Product, folder: string, { key, voterPort, services }: Variant) {
   const plant = new Plant(old, old, join(folder, 'stopped'), voterPort);
   try {
     await plant.start();
@@ -242,11 +278,12 @@ async function writeEverything(old: Product, folder: string, key: string, voterP
     await a.bridges.pause('cloud');
     for (const value of ['one', 'two']) await a.bridges.send('cloud', '/cloud/up', value);
     const fleet = voterPort === undefined ? undefined : await writeFleet(plant);
+    const revision = (await services?.write(plant, old)) ?? fleet?.revision ?? 2;
     const resources = await describeResources(a);
     const written = {
       folder,
       resources,
-      revision: fleet?.revision ?? 2,
+      revision,
       fleet,
       streams: await describeStreams(a),
       ...parts,
