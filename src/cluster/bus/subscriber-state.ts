@@ -1,7 +1,7 @@
 import type { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { MonotonicMs } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
-import type { AsyncContext, BurstContexts } from '../../io/nodejs/async-context.js';
+import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import type { BusEvent } from './api.js';
 import type { SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
@@ -30,8 +30,6 @@ export class SubscriberState {
   /** Called once when the bus or the `error` policy ends the subscription; `error` says why. */
   onEnd: ((error: ClusterError | undefined) => void) | undefined;
   queue: BoundedQueue<Waiting> | undefined;
-  /** Only while events wait, because it holds the stores of a request. */
-  contexts: BurstContexts | undefined;
   /** Handlers in progress. */
   running = 0;
   /** That of the last event for which no publisher waits. Further ones of its topic need no closures. */

@@ -13,7 +13,7 @@ import type {
 } from './api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { Tracing } from '../../io/metrics/tracing.js';
-import { BurstContexts } from '../../io/nodejs/async-context.js';
+import { captureContext } from '../../io/nodejs/async-context.js';
 import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
@@ -174,7 +174,7 @@ export class Subscriber implements SubscriptionStats {
     return this.#enqueue(
       {
         event: own,
-        context: (this.state.contexts ??= new BurstContexts()).capture(),
+        context: captureContext(),
         expiresAt: event.expiresAt,
         revision: this.revision,
         arrivedAt: state?.meter?.stamp(),
@@ -384,7 +384,6 @@ export class Subscriber implements SubscriptionStats {
     if (state === undefined || queue === undefined) return;
     while (!this.#stopped && state.running < this.options.concurrencyMax) {
       const next = queue.peek();
-      if (next === undefined) state.contexts = undefined;
       if (next === undefined || (next.before !== undefined && !next.before.isOpen)) return;
       queue.shift();
       if (this.#isStale(next)) {

@@ -1,4 +1,4 @@
-import { AsyncResource, executionAsyncId, executionAsyncResource } from 'node:async_hooks';
+import { AsyncResource, executionAsyncId } from 'node:async_hooks';
 
 /** The stores of all `AsyncLocalStorage`s at one moment. */
 export type AsyncContext = Pick<AsyncResource, 'runInAsyncScope'>;
@@ -40,46 +40,4 @@ export function createEmptyContext(): AsyncContext {
 /** Runs work that belongs to no request. Each run has a context of its own, so that `enterWith` cannot reach the next. */
 export function runOutside<T>(work: () => T): T {
   return createEmptyContext().runInAsyncScope(work);
-}
-
-/**
- * Captures the contexts of work that waits in one queue. Before Node.js 24 each capture calls the hooks of every AsyncLocalStorage, which makes a
- * waiting event cost a third more. So a long burst from one callback gets copies of its stores. A storage that is first used in the middle of
- * such a burst has no store in the rest of it.
- */
-export class BurstContexts {
-  #asyncId = -1;
-  #count = 0;
-  /** The resource of the burst, and its properties that hold stores. */
-  #source: Resource | undefined;
-  #keys: readonly symbol[] = [];
-
-  capture(): AsyncContext {
-    const source = this.#source;
-    if (source !== undefined && source === executionAsyncResource()) return copyStores(source, this.#keys);
-    const asyncId = executionAsyncId();
-    this.#count = asyncId === this.#asyncId ? this.#count + 1 : 1;
-    this.#asyncId = asyncId;
-    const context = captureContext();
-    if (this.#count === burstMin) this.#beginBurst(context);
-    return context;
-  }
-
-  /** Without such properties, as in Node.js 24, a capture calls no hook and is cheap. */
-  #beginBurst(captured: AsyncContext): void {
-    this.#keys = Object.getOwnPropertySymbols(captured).filter(({ description }) => description === 'kResourceStore');
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- Any object can be read by a symbol.
-    this.#source = this.#keys.length === 0 ? undefined : (executionAsyncResource() as Resource);
-  }
-}
-
-/** Finding the properties costs as much as some captures. */
-const burstMin = 16;
-
-type Resource = Record<symbol, unknown>;
-
-function copyStores(source: Resource, keys: readonly symbol[]): AsyncContext {
-  const context = createEmptyContext() as AsyncContext & Resource;
-  for (const key of keys) if (source[key] !== undefined) context[key] = source[key];
-  return context;
 }

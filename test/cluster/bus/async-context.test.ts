@@ -51,6 +51,18 @@ describe('the asynchronous context of an event handler', () => {
     );
   });
 
+  it('has a storage that is first used in the middle of a burst', async () => {
+    const tenant = new AsyncLocalStorage<string>();
+    let last: unknown;
+    const handle = async (): Promise<void> => void (last = [user.getStore(), tenant.getStore()]);
+    cluster.bus('one').subscribe('/a', handle, { concurrencyMax: 1 });
+    for (let count = 0; count < 50; count += 1) publishAs('ada');
+    tenant.run('acme', () => publishAs('bob'));
+    await cluster.sim.runAsync(100);
+    tenant.disable();
+    assert.deepEqual(last, ['bob', 'acme']);
+  });
+
   it('is that of the publisher after a wait for an earlier priority', async () => {
     const slow = new Promise((resolve) => setImmediate(resolve));
     cluster.bus('one').subscribe('/a', ({ value }) => (value === 'ada' ? slow : undefined), { priority: -1 });
