@@ -32,9 +32,9 @@ export interface HostParts {
   /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
   links(): Links<ReleasableView>;
   /**
-   * Registers what must stop with the node. `stop` runs at the beginning of the node's `stop()`, while bus and calls still work, and newer
-   * modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it. The returned function removes it again, for
-   * a module that stops first.
+   * Registers what must stop with the node. `stop` runs after the handlers have ended, or before with the option `stopOrder`. It can
+   * still publish and call. Newer modules stop before older ones. It MUST be idempotent. The node waits up to 15 s for it.
+   * The returned function removes it again, for a module that stops first.
    */
   onStop(name: string, stop: () => Promise<void>): Unlisten;
 }

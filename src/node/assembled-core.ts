@@ -62,7 +62,7 @@ export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreN
   }
 
   get parts(): CoreNode['parts'] {
-    return this.#host.parts;
+    return this.#host.programParts;
   }
 
   get gossip(): CoreNode['gossip'] {

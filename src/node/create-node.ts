@@ -57,7 +57,7 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
   }
 
   override get parts(): ClusterNode['parts'] {
-    return partsOf(this.#host);
+    return { ...partsOf(this.#host), ...this.#host.programParts };
   }
 
   get streams(): ClusterNode['streams'] {

@@ -1,15 +1,24 @@
 import type { BusDrain } from '../cluster/bus/cluster/bus-drain.js';
 import type { CallDrain, OpenStream } from '../cluster/rpc/serving/call-drain.js';
 import { after, type Clock } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
 import { Listeners, type Unlisten } from '../core/listeners.js';
+import type { Logger } from '../core/logger.js';
+import { every } from '../core/time/every.js';
 import { endsInTime, waitUntil } from '../core/time/waiting.js';
 import { consumersOf, type RunningConsumers } from '../state/streams/consumers/running-consumers.js';
 import { type RunningParts, withdrawMsMax } from './assemble.js';
 import { findWaiters } from './find-waiters.js';
+import type { ResolvedCoreOptions } from './options/core-options.js';
+import { StreamDrain } from './stream-drain.js';
 
-/** Longest time for which a stop waits for streams and locks, which may never end. An export of some seconds must not fail. */
+/** Longest time for which a stop waits for work that may never end: a held lock, a source that closes, and by default an idle stream. */
 const graceMsMax = 3000;
+
+/** Streams only count their items, because reading the clock would slow each one down. */
+const idleCheckMs = 100;
+
+const isRemote = ({ isLocal }: OpenStream): boolean => !isLocal;
+const isAny = (): boolean => true;
 
 /** The features that run handlers of the program; see `RunningFeature`. Neither promise rejects. */
 interface DrainedFeatures {
@@ -19,27 +28,30 @@ interface DrainedFeatures {
 
 /**
  * Ends the intake of the program's handlers and waits for them, while the features still work. All its waits for them share one `drain`.
- * See docs/internals/node.md, Stopping.
+ * Streaming calls have their own, which begins at the same time. See docs/internals/node.md, Stopping.
  */
 export class HandlerDrain {
   readonly #clock: Clock;
   readonly #graceMs: number;
   readonly #changed = new Listeners<void>();
   readonly #listen = (check: () => void): Unlisten => this.#changed.add(check);
-  /** The streams that were open during the stop, and whose sources may still have to close. */
-  readonly #streams = new Set<OpenStream>();
+  readonly #logger: Logger;
+  readonly #idleMs: number;
   readonly #drained = new AbortController();
   /** When the grace ends for each lock that was granted during the stop and is still held. */
   readonly #lateLocks = new Set<{ readonly graceEndsAt: number }>();
   #leftMs: number;
   #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
+  #streams: StreamDrain | undefined;
   #isCheckPlanned = false;
   #locks = 0;
 
-  constructor(clock: Clock, drainMs: number) {
+  constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs }: ResolvedCoreOptions) {
+    this.#logger = logger;
     this.#clock = clock;
     this.#leftMs = drainMs;
     this.#graceMs = Math.min(graceMsMax, drainMs / 2);
+    this.#idleMs = drainIdleMs ?? this.#graceMs;
   }
 
   /** The time that the last step of the stop has for what still runs. */
@@ -85,17 +97,26 @@ export class HandlerDrain {
     for (const consumer of consumers.all) consumer.drain();
     const drained = features.drain();
     const graceEndsAt = after(clock.now(), this.#graceMs);
-    this.#listStreams();
+    const limits = { drainMs: this.#leftMs, idleMs: this.#idleMs };
+    const streams = new StreamDrain({ clock, logger: this.#logger }, limits, () => [
+      ...calls.list().filter(({ isOpenEnded }) => isOpenEnded),
+      ...events.listStreams(),
+    ]);
+    this.#streams = streams;
     // A running handler may read a stream of its own node.
-    const cancelTimer = clock.setTimer(graceEndsAt, () => this.#endStreams(({ isLocal }) => !isLocal));
-    await this.#spend(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
-    // Gateways and timers of this node may keep its handlers busy, so later work does not count yet.
-    const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
-    await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarly && this.#areOthersDone());
-    await this.#await(drained);
-    await this.#wait(() => this.#listStreams().length === 0, graceEndsAt - clock.now());
-    cancelTimer();
-    await this.#closeStreams(({ isLocal }) => !isLocal);
+    const cancelTimer = every(clock, idleCheckMs, () => streams.endIdle(isRemote));
+    try {
+      await this.#spend(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
+      // Gateways and timers of this node may keep its handlers busy, so later work does not count yet.
+      const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
+      await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarly && this.#areOthersDone());
+      await this.#await(drained);
+      await this.#wait(() => streams.list().length === 0, graceEndsAt - clock.now());
+    } finally {
+      cancelTimer();
+    }
+    await this.#awaitStreams(isRemote);
+    await this.#closeStreams(isRemote);
     await this.#await(features.handOver(this.#leftMs));
     await this.#wait(() => this.#locks === 0, graceEndsAt - clock.now());
   }
@@ -109,8 +130,9 @@ export class HandlerDrain {
   async finish(): Promise<boolean> {
     await this.#wait(() => this.#isIdle());
     const isIdle = this.#isIdle();
+    await this.#awaitStreams(isAny);
     this.#drained.abort();
-    await this.#closeStreams(() => true);
+    await this.#closeStreams(isAny);
     await this.#awaitLateLocks();
     return isIdle;
   }
@@ -136,34 +158,29 @@ export class HandlerDrain {
     return calls.countLate() === 0 && [...consumers.all].every(({ openCount }) => openCount === 0);
   }
 
-  #listStreams(): readonly OpenStream[] {
-    if (this.#sources === undefined) return [];
-    const { calls, events } = this.#sources;
-    const open = [...calls.list().filter(({ isOpenEnded }) => isOpenEnded), ...events.listStreams()];
-    for (const stream of open) this.#streams.add(stream);
-    return open;
-  }
-
-  #endStreams(isChosen: (stream: OpenStream) => boolean): void {
-    for (const stream of this.#listStreams().filter(isChosen)) {
-      stream.refuse(new ClusterError('stopped', 'the serving node stops: call again'));
+  /** This wait takes nothing from `leftMs`, or an endless stream would leave no time for the handlers and objects that come after it. */
+  async #awaitStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
+    const streams = this.#streams;
+    if (streams === undefined) return;
+    const isDone = (): boolean => !streams.list().some(isChosen);
+    while (streams.leftMs > 0 && !isDone()) {
+      streams.endIdle(isChosen);
+      await waitUntil(this.#clock, Math.min(idleCheckMs, streams.leftMs), isDone, this.#listen);
     }
   }
 
-  /** A generator closes only at its next `yield`. A quiet one may never get there, so this wait is short too. */
+  /** A generator closes only at its next `yield`. A quiet one may never get there, so this wait is short. It may go beyond `drain`. */
   async #closeStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
-    this.#endStreams(isChosen);
-    const closing = [...this.#streams].map((stream) => Promise.resolve(stream.closing));
-    this.#streams.clear();
-    await this.#await(Promise.allSettled(closing), this.#graceMs);
+    const closed = this.#streams?.close(isChosen);
+    if (closed !== undefined) await this.#spend(Infinity, () => endsInTime(this.#clock, this.#graceMs, closed));
   }
 
   #wait(isDone: () => boolean, limitMs = Infinity): Promise<void> {
     return this.#spend(limitMs, async (ms) => ms > 0 && waitUntil(this.#clock, ms, isDone, this.#listen));
   }
 
-  #await(work: Promise<unknown>, limitMs = Infinity): Promise<void> {
-    return this.#spend(limitMs, (ms) => endsInTime(this.#clock, ms, work));
+  #await(work: Promise<unknown>): Promise<void> {
+    return this.#spend(Infinity, (ms) => endsInTime(this.#clock, ms, work));
   }
 
   async #spend(limitMs: number, wait: (timeoutMs: number) => Promise<unknown>): Promise<void> {

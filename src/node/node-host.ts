@@ -7,6 +7,7 @@ import type { ClusterWatch, Member, PartitionState } from '../cluster/membership
 import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
+import { after } from '../core/clock.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
 import { ClockWatch } from '../host/clock-watch.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
@@ -30,6 +31,9 @@ import { HandlerDrain } from './handler-drain.js';
 import { TaggedMembers } from './member-tags.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import { whenSettled } from './when-settled.js';
+
+/** A confirmation from another node takes far less, so a module that needs longer may wait for one that cannot come. */
+const slowModuleMs = 1000;
 
 /** The life of a node: it joins the cluster, hosts the features, and stops everything in order. */
 export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHost<Options> {
@@ -75,7 +79,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.environment = environment;
     this.options = options;
     this.#modules = new NodeModules(environment.clock);
-    this.#handlers = new HandlerDrain(environment.clock, options.drainMs);
+    this.#handlers = new HandlerDrain(environment.clock, environment.logger, options);
     this.#steps = new StopSteps(environment.logger);
     this.startup = new NodeStartup(environment);
   }
@@ -146,6 +150,11 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       onStop: (name, stop) => this.#modules.add(name, stop),
       [hostKey]: this,
     };
+  }
+
+  /** `parts` for the program, whose modules get a hint that the built-in ones do not need. */
+  get programParts(): HostParts {
+    return { ...this.parts, onStop: (name, stop) => this.#modules.add(name, () => this.#stopWithHint(name, stop)) };
   }
 
   get members$(): Observable<MembersEvent> {
@@ -288,9 +297,36 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       handOver: (drainMs: number) => this.#features.runAll(step, (feature) => feature.handOver?.(drainMs)),
     };
     this.#stopSignal.abort(new ClusterError('stopped', `node ${this.name} stops`));
+    if (this.options.stopOrder === 'modules-first') {
+      await this.#features.stop(['first'], step);
+      await this.#stopModules();
+    }
     if (parts !== undefined) await step('handlers', () => this.#handlers.begin(parts, features));
     // Jobs have `drainMs` as their own limit, which may be longer than that of a module.
     await this.#features.stop(['first'], step);
+  }
+
+  /** With `modules-first` this runs twice, because the last handlers may start further modules. */
+  async #stopModules(): Promise<void> {
+    const steps = this.#steps;
+    await steps.step('features', () => this.#features.prepareStop());
+    // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
+    if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
+      await steps.step('bus', async () => this.#parts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
+    }
+    await this.#modules.stop(steps);
+  }
+
+  /** Other nodes no longer send what the module may wait for, so its slowness is the only sign of that. */
+  async #stopWithHint(module: string, stop: () => Promise<void>): Promise<void> {
+    if (this.options.stopOrder !== undefined || this.#parts === undefined || this.members().length < 2) return stop();
+    const { clock, logger } = this.environment;
+    const text =
+      'a function of onStop still runs, and handlers get nothing more from other nodes: if it waits for an event or call, set stopOrder to modules-first, and otherwise to handlers-first';
+    const cancel = clock.setTimer(after(clock.now(), slowModuleMs), () =>
+      logger.warn(text, { node: this.name, module }),
+    );
+    return Promise.resolve().then(stop).finally(cancel);
   }
 
   async #finishHandlers(): Promise<void> {
@@ -314,12 +350,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     try {
       this.#meter?.stop();
       await this.#drain();
-      await steps.step('features', () => this.#features.prepareStop());
-      // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
-      if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
-        await steps.step('bus', async () => parts?.bus.leaveGroups(Math.min(2000, drainMs)));
-      }
-      await this.#modules.stop(steps);
+      await this.#stopModules();
       await steps.step('handlers', () => this.#finishHandlers());
       await this.#features.stop(['work', 'storage', 'last'], this.#inTime(steps));
       const end = { reason: this.#endReason, finishMs: this.#handlers.leftMs };

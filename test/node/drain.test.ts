@@ -359,13 +359,14 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const kind of ['call', 'request']) {
-    it(`ends the endless answer to a ${kind} while another handler runs, and waits for its \`finally\``, async () => {
+    it(`ends the idle answer to a ${kind} while another handler runs, and waits for its \`finally\``, async () => {
       await cluster.settle(leader.streams.define('bills'));
       const bills = await cluster.settle(worker.streams.open('bills'));
       const steps: string[] = [];
-      async function* watch(): AsyncGenerator<number> {
+      async function* watch(_input: unknown, { signal }: { readonly signal: AbortSignal }): AsyncGenerator<number> {
         try {
-          for (; ; await pause(100)) yield 1;
+          yield 1;
+          await once(signal, 'abort');
         } finally {
           await pause(2500);
           steps.push(await bills.append(1).then(() => 'stored', String));
@@ -523,7 +524,8 @@ describe('the handlers of a node that stops', () => {
   });
 
   for (const [count, seconds] of [
-    [Infinity, 3],
+    [Infinity, 30],
+    [85, 8],
     [15, 1],
   ] as const) {
     it(`waits ${seconds} s for a responder with ${count} answers`, async () => {
@@ -540,11 +542,11 @@ describe('the handlers of a node that stops', () => {
       await cluster.until(() => signal !== undefined);
       assert.equal(Math.floor((await measureStop()) / 1000), seconds);
       await cluster.settle(reading, 1000);
-      assert.deepEqual([signal?.aborted, last], count === Infinity ? [true, 30] : [false, count]);
+      assert.deepEqual([signal?.aborted, last], count === Infinity ? [true, 300] : [false, count]);
     });
   }
 
-  it('ends an endless stream after a short time, and tells both sides', async () => {
+  it('ends an endless stream after `drain`, and tells both sides', async () => {
     let signal: AbortSignal | undefined;
     worker.rpc.register(prices, {
       find: () => 'called',
@@ -558,7 +560,7 @@ describe('the handlers of a node that stops', () => {
     })();
     const told = assert.rejects(reading, { code: 'stopped' });
     await cluster.until(() => signal !== undefined);
-    assert.equal(Math.floor((await measureStop()) / 1000), 3);
+    assert.equal(Math.floor((await measureStop()) / 1000), 30);
     await cluster.settle(told);
     assert.equal(signal?.aborted, true);
   });

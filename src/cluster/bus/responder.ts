@@ -210,6 +210,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   /** Called if the requester goes before the last answer. */
   onAbandoned: (() => void) | undefined;
   isHandled = false;
+  itemCount = 0;
   handlerContext: AsyncContext | undefined;
   readonly #clock: Clock;
   readonly #sink: AnswerSink;
@@ -230,6 +231,10 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   request(count: number): void {
     this.#credit += count;
     this.#wake?.();
+  }
+
+  get credit(): number {
+    return this.#credit;
   }
 
   get isLocal(): boolean {
@@ -306,6 +311,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   #send(value: unknown): void {
     if (this.#ended) return;
     this.#credit -= 1;
+    this.itemCount += 1;
     this.#sink.onAnswer(value, {});
   }
 

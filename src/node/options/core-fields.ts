@@ -233,6 +233,16 @@ export const processFields = fields({
   /** Time that `stop()` gives running calls and handlers to finish. It must be shorter than the time after which your process manager kills. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
   /**
+   * Time without an item after which `stop()` ends a streaming call that has no deadline. Give the value of `drain` if an export may pause
+   * for longer. @defaultValue `3s`, at most half of `drain`
+   */
+  drainIdleMs: duration({ least: 0, most: '10m' }),
+  /**
+   * With `handlers-first`, the functions of `onStop` run when the handlers have ended, so they can close what those use. With `modules-first`,
+   * they run while events and calls of other nodes still arrive, so they can wait for one. @defaultValue `handlers-first`
+   */
+  stopOrder: choice(['handlers-first', 'modules-first']),
+  /**
    * Refuses and then closes the connections of the largest logins while the measured heap grows above 85 % of its limit. Give `false` if your
    * program fills the heap so far by itself. Quotas and the estimates of the heap guard still apply.
    */

@@ -5,6 +5,10 @@ import type { ServedCall } from './served-call.js';
 export interface OpenStream {
   /** Its reader is on this node. */
   readonly isLocal: boolean;
+  /** Items that it has sent or received. */
+  readonly itemCount: number;
+  /** Items that its reader takes now. */
+  readonly credit: number;
   /** After its end: a promise while its source closes. */
   readonly closing: unknown;
   /** Fails the reader, aborts the handler's signal, and closes the source. */

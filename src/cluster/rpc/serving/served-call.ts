@@ -89,6 +89,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   livePrevious: ServedCall | undefined;
   isLive = false;
   isHandled = false;
+  /** See `OpenStream`. */
+  itemCount = 0;
   handlerContext: AsyncContext | undefined;
   #abort: AbortController | undefined;
   #abortReason: ClusterError | undefined;
@@ -235,6 +237,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** The caller of a channel sent an item. Returns false when it had no credit for it. */
   receive(value: unknown): boolean {
     if (this.#ended || this.#input === undefined) return true;
+    this.itemCount += 1;
     const { input } = this.#method;
     try {
       return this.#input.push(input === undefined ? value : checkValueNow(input, value, 'input'));
@@ -287,6 +290,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   item(value: unknown): void {
+    this.itemCount += 1;
     if (!this.#ended) this.#port.item(value);
   }
 

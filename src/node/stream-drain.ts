@@ -1,0 +1,85 @@
+import type { OpenStream } from '../cluster/rpc/serving/call-drain.js';
+import type { Clock } from '../core/clock.js';
+import { ClusterError } from '../core/errors.js';
+import type { Logger } from '../core/logger.js';
+
+/** How long streams may go on in a shutdown: in all, and without an item. */
+interface StreamLimits {
+  readonly drainMs: number;
+  readonly idleMs: number;
+}
+
+/**
+ * Decides when a shutdown ends the streams that have no deadline. One that still moves items may be an export, so it gets the whole `drain`.
+ * An idle one may wait for events that this node no longer gets, so its reader is better served by another node.
+ */
+export class StreamDrain {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #idleMs: number;
+  readonly #endsAt: number;
+  /** The streams that were open during the stop, and whose sources may still have to close. */
+  readonly #seen = new Map<OpenStream, { readonly itemCount: number; readonly activeAt: number }>();
+  readonly #listOpen: () => readonly OpenStream[];
+  #hasLogged = false;
+
+  constructor(
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+    { drainMs, idleMs }: StreamLimits,
+    listOpen: () => readonly OpenStream[],
+  ) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#idleMs = idleMs;
+    this.#endsAt = clock.now() + drainMs;
+    this.#listOpen = listOpen;
+    this.list();
+  }
+
+  /** What is left of `drain`. */
+  get leftMs(): number {
+    return this.#endsAt - this.#clock.now();
+  }
+
+  /** Returns the open streams, and notes which of them were active since the last call. */
+  list(): readonly OpenStream[] {
+    const open = this.#listOpen();
+    const activeAt = this.#clock.now();
+    for (const stream of open) {
+      const { itemCount, credit } = stream;
+      // Without credit, the stream waits for a slow reader.
+      if (credit <= 0 || this.#seen.get(stream)?.itemCount !== itemCount) {
+        this.#seen.set(stream, { itemCount, activeAt });
+      }
+    }
+    return open;
+  }
+
+  /** Ends the chosen streams that have moved no item for `idleMs`. */
+  endIdle(isChosen: (stream: OpenStream) => boolean): void {
+    const now = this.#clock.now();
+    for (const stream of this.list().filter(isChosen)) {
+      if (now < (this.#seen.get(stream)?.activeAt ?? now) + this.#idleMs) continue;
+      const text = 'the shutdown ends idle streaming calls: raise the option drainIdle if they must finish';
+      if (!this.#hasLogged) this.#logger.info(text, { drainIdleMs: this.#idleMs });
+      this.#hasLogged = true;
+      stream.refuse(
+        new ClusterError(
+          'stopped',
+          'the serving node stops, and the stream was idle: call again, or raise drainIdle there',
+        ),
+      );
+    }
+  }
+
+  /** Ends the chosen streams. Resolves when the sources of all ended streams have closed. */
+  close(isChosen: (stream: OpenStream) => boolean): Promise<unknown> {
+    for (const stream of this.list().filter(isChosen)) {
+      stream.refuse(new ClusterError('stopped', 'the serving node stops: call again'));
+    }
+    const seen = [...this.#seen.keys()];
+    const open = new Set(this.#listOpen().filter((stream) => !isChosen(stream)));
+    for (const stream of seen) if (!open.has(stream)) this.#seen.delete(stream);
+    return Promise.allSettled(seen.map((stream) => Promise.resolve(stream.closing)));
+  }
+}
