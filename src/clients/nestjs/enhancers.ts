@@ -1,9 +1,10 @@
 import { AsyncResource } from 'node:async_hooks';
-import { HttpException, Logger } from '@nestjs/common';
+import { HttpException } from '@nestjs/common';
 import { type ApplicationConfig, type DiscoveryService, ExternalContextCreator } from '@nestjs/core';
 import { isObservable } from 'rxjs';
 import { withOverflow } from '../../cluster/rpc/sources.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { EnhancerHints } from './enhancer-hints.js';
 
 /** A method of a provider, bound to it. */
 export type Handler = (...args: unknown[]) => unknown;
@@ -18,6 +19,7 @@ export interface Target {
   readonly form: 'call' | 'items' | 'event' | 'request';
 }
 
+const controllerKey = '__controller__';
 const filtersKey = '__exceptionFilters__';
 /** Where `UseGuards`, `UseInterceptors`, `UsePipes` and `UseFilters` leave their arguments. */
 const enhancerKeys = ['__guards__', '__interceptors__', '__pipes__', filtersKey];
@@ -36,12 +38,15 @@ const statusCodes: Readonly<Record<number, ErrorCode>> = {
 export class Enhancers {
   readonly #container: Parameters<typeof ExternalContextCreator.fromContainer>[0];
   readonly #hasGlobal: boolean;
+  /** The option `enhancers`, if the program has given it. */
+  readonly #isEnabled: boolean | undefined;
 
-  constructor(creator: ExternalContextCreator, hasGlobal: boolean) {
+  constructor(creator: ExternalContextCreator, hasGlobal: boolean, isEnabled: boolean | undefined) {
     // NestJS has no switch for global enhancers. It takes them from this field of its container.
     const container = Reflect.get(creator, 'container');
     this.#container = hasGlobal ? container : Object.create(container, { applicationConfig: { value: undefined } });
     this.#hasGlobal = hasGlobal;
+    this.#isEnabled = isEnabled;
   }
 
   /** A method without enhancers is called directly. Throws `invalid-options` for an enhancer that NestJS would skip. */
@@ -49,13 +54,21 @@ export class Enhancers {
     const { instance, method } = target;
     if (!this.isEnhanced(target)) return (...args) => Reflect.apply(method, instance, args);
     this.#check(target);
-    const run = this.#create(target);
+    const hints = new EnhancerHints({
+      title: `${instance.constructor.name}.${String(target.name)}`,
+      isEvent: target.form === 'event',
+      isController: Reflect.hasMetadata(controllerKey, instance.constructor),
+      isIntended: this.#hasGlobal || this.#isEnabled === true,
+    });
+    hints.announce();
+    const run = this.#create(target, hints);
     const handle: Handler = async (first, ...others) => {
       try {
         return await (takesEvent(target)
           ? run(Reflect.get(Object(first), 'value'), first, ...others)
           : run(first, ...others));
       } catch (error) {
+        hints.onFailure(error);
         throw toClusterError(error);
       }
     };
@@ -64,20 +77,22 @@ export class Enhancers {
   }
 
   isEnhanced(target: Target): boolean {
+    if (this.#isEnabled === false) return false;
     return this.#hasGlobal || enhancerKeys.some((key) => listOwn(target, key).length > 0);
   }
 
-  #create(target: Target): Handler {
+  #create(target: Target, hints: EnhancerHints): Handler {
     const { instance, module, method, form } = target;
     const name = String(target.name);
     const creator = ExternalContextCreator.fromContainer(this.#container);
     // NestJS 10 finds the module only for providers, and would skip the guards of a controller.
     creator.getContextModuleKey = () => module?.token ?? '';
-    const callback = (data: unknown, ...others: unknown[]): unknown => {
+    const invoke = (data: unknown, ...others: unknown[]): unknown => {
       if (takesEvent(target)) return Reflect.apply(method, instance, [withValue(others[0], data), ...others.slice(1)]);
       const result: unknown = Reflect.apply(method, instance, [data, ...others]);
       return form === 'items' ? keepItems(result) : result;
     };
+    const callback = hints.watchMethod(invoke);
     // So `getHandler()` has the name and the metadata of the method.
     Object.setPrototypeOf(Object.defineProperty(callback, 'name', { value: method.name }), method);
     const filters = this.#hasGlobal || listOwn(target, filtersKey).length > 0;
@@ -97,7 +112,7 @@ export class Enhancers {
         return applyPipes?.(args, data);
       };
     };
-    if (form === 'event') warnOfRefusal(creator, `${instance.constructor.name}.${name}`);
+    if (form === 'event') hints.watchGuards(creator);
     return creator.create(instance, callback, name, undefined, undefined, undefined, undefined, options, 'rpc');
   }
 
@@ -117,26 +132,6 @@ export class Enhancers {
 
 function takesEvent({ form }: Target): boolean {
   return form === 'event' || form === 'request';
-}
-
-/** No caller learns that a guard stops events, and a filter may hide the fault. So the first time is logged, as NestJS logs for a microservice. */
-function warnOfRefusal(creator: ExternalContextCreator, title: string): void {
-  const createGuards = creator.createGuardsFn.bind(creator);
-  let isTold = false;
-  creator.createGuardsFn = (...input) => {
-    const guard = createGuards(...input);
-    if (guard === null) return guard;
-    return async (args: unknown[]) => {
-      try {
-        await guard(args);
-      } catch (error) {
-        const text = `a guard of ${title} has stopped an event (${String(error)}): if it is only for HTTP, let it return true when getType() is 'rpc'`;
-        if (!isTold) new Logger('ScalebusModule').warn(text);
-        isTold = true;
-        throw error;
-      }
-    };
-  };
 }
 
 function listOwn({ instance, method }: Target, key: string): readonly unknown[] {

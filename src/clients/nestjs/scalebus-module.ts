@@ -8,6 +8,7 @@ import {
 } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.js';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.js';
+import { ClusterError } from '../../core/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { createNode } from '../../node/create-node.js';
 import type { NodeOptions } from '../../node/options/node-options.js';
@@ -17,6 +18,8 @@ import { ProviderBindings } from './provider-bindings.js';
 
 /** Options of the module itself. */
 export interface ScalebusModuleOptions {
+  /** With `false`, no guard, interceptor, pipe or exception filter runs for the handlers. HTTP routes keep theirs. @defaultValue true */
+  readonly enhancers?: boolean;
   /** Global guards, interceptors, pipes and exception filters run for the handlers too. They must not expect HTTP. @defaultValue false */
   readonly globalEnhancers?: boolean;
 }
@@ -59,8 +62,15 @@ export class ScalebusModule {
     imports = [],
     inject = [],
     useFactory,
+    enhancers,
     globalEnhancers = false,
   }: ScalebusAsyncOptions): DynamicModule {
+    if (enhancers === false && globalEnhancers) {
+      throw new ClusterError(
+        'invalid-options',
+        'enhancers: false would skip the global guards: leave it or globalEnhancers out',
+      );
+    }
     return {
       module: this,
       global: true,
@@ -76,7 +86,7 @@ export class ScalebusModule {
             discovery: DiscoveryService,
             creator: ExternalContextCreator,
             http: HttpAdapterHost,
-          ) => new ProviderBindings(node, discovery, new Enhancers(creator, globalEnhancers), http),
+          ) => new ProviderBindings(node, discovery, new Enhancers(creator, globalEnhancers, enhancers), http),
         },
       ],
       exports: [nodeToken, ProviderBindings],

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   BadRequestException,
+  type ArgumentsHost,
   type CanActivate,
   Catch,
   Controller,
@@ -20,7 +21,7 @@ import {
   UsePipes,
 } from '@nestjs/common';
 import { APP_GUARD, NestFactory, Reflector } from '@nestjs/core';
-import { map, type Observable, of } from 'rxjs';
+import { map, type Observable, of, throwError } from 'rxjs';
 import { type BusEvent, call, type CallContext, defineService, stream } from 'scalebus';
 import { Respond, ScalebusModule, type ScalebusModuleOptions, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
@@ -95,9 +96,14 @@ class Admin {
   }
 }
 
+const setHeader = (host: ArgumentsHost): Observable<unknown> => host.switchToHttp().getResponse().setHeader('a', 'b');
+const countHints = (lines: readonly string[]): number =>
+  lines.filter((line) => line.includes('enhancers: false')).length;
+
 describe('the enhancers of NestJS', () => {
   let cluster: SimCluster;
   let logged: string[];
+  let notices: string[];
   const client = () => cluster.node('other').rpc.client(admin);
   let nodeErrors: string[];
   const refuseAll = { provide: APP_GUARD, useValue: { canActivate: () => false } };
@@ -108,7 +114,12 @@ describe('the enhancers of NestJS', () => {
     await cluster.startAll({ logger: { ...silentLogger, error: (line) => void nodeErrors.push(line) } });
     const root = { module: Object, imports: [ScalebusModule.forRoot(cluster.node('app'), own)], ...metadata };
     logged = [];
-    const logger = { log: String, error: String, warn: (line: string) => logged.push(line) };
+    notices = [];
+    const logger = {
+      log: (line: string) => notices.push(line),
+      error: String,
+      warn: (line: string) => logged.push(line),
+    };
     const app = await NestFactory.createApplicationContext(root, { logger, abortOnError: false });
     await cluster.pass(100);
     return app;
@@ -168,9 +179,75 @@ describe('the enhancers of NestJS', () => {
       cluster.node('app').bus.publishMany('/order', [1, 2]);
       await cluster.pass(100);
       assert.deepEqual([handled, faults, logged.length], [0, 2, 1]);
-      assert.match(logged.join(''), /a guard of Orders\.placed .* getType\(\)/);
+      assert.match(logged.join(''), /a guard of Orders\.placed .* getType\(\).* enhancers: false/);
     });
   }
+
+  const httpEnhancers = {
+    guard: UseGuards({ canActivate: () => false }),
+    interceptor: UseInterceptors({ intercept: setHeader }),
+    pipe: UsePipes({ transform: (body: { name: string }) => body.name.trim() }),
+    filter: UseFilters({ catch: (_error: unknown, host: ArgumentsHost) => setHeader(host) }),
+  };
+  for (const [kind, enhance] of Object.entries(httpEnhancers)) {
+    it(`name the option that turns an HTTP ${kind} off, which runs without it`, async () => {
+      @Controller()
+      @enhance
+      class Orders {
+        @Subscribe('/order')
+        placed(): void {
+          throw new Error('sold out');
+        }
+
+        @Respond('/order')
+        quote(): void {
+          throw new Error('sold out');
+        }
+      }
+      const send = async (own: ScalebusModuleOptions): Promise<unknown> => {
+        await start({ controllers: [Orders] }, own);
+        const { bus } = cluster.node('other');
+        bus.publishMany('/order', [1, 2]);
+        const answer = await cluster.settle(bus.request('/order', 1).then(() => 'answered', String));
+        await cluster.pass(100);
+        return [answer.includes('sold out'), countHints(notices), countHints(logged)];
+      };
+      assert.deepEqual(await send({}), [false, 2, 2]);
+      assert.deepEqual(await send({ enhancers: true }), [false, 0, kind === 'guard' ? 1 : 0]);
+      assert.deepEqual(await send({ enhancers: false }), [true, 0, 0]);
+    });
+  }
+
+  it('are not blamed for an error of the method, or for a call that a provider refuses', async () => {
+    @Injectable()
+    @UseInterceptors(exclaim)
+    class Orders {
+      @Subscribe('/order')
+      placed({ value }: BusEvent): unknown {
+        return value === 1 ? Promise.reject(new Error('sold out')) : throwError(() => new Error('sold out'));
+      }
+
+      @Respond('/order')
+      @UseGuards({ canActivate: () => false })
+      quote(): number {
+        return 1;
+      }
+    }
+    await start({ providers: [Orders] });
+    const { bus } = cluster.node('app');
+    let faults = 0;
+    bus.onFault(({ error }) => (faults += Number(error.message.includes('sold out'))));
+    bus.publishMany('/order', [1, 2]);
+    await cluster.settle(assert.rejects(bus.request('/order', 1), { code: 'unauthorized' }));
+    await cluster.pass(100);
+    assert.deepEqual([faults, countHints([...notices, ...logged])], [2, 0]);
+  });
+
+  it('are all left out with `enhancers: false`, which does not go with global ones', async () => {
+    await start({ providers: [{ provide: 'admin', useValue: new Admin() }] }, { enhancers: false });
+    assert.equal(await cluster.settle(client().echo('hi')), 'hi of other');
+    await assert.rejects(start({}, { enhancers: false, globalEnhancers: true }), { code: 'invalid-options' });
+  });
 
   it('do not blame the handler in the log of the node for an event that a guard refuses', async () => {
     await subscribeBehind({ canActivate: () => false }, () => undefined);
