@@ -68,6 +68,8 @@ export interface ProductPolicy {
   readonly timeField?: string;
   /** The zone of a time that names none. @defaultValue 'UTC' */
   readonly timeZone?: string;
+  /** With `false`, the first reply ends a command, also if it has `more`. @defaultValue true */
+  readonly replyParts?: boolean;
   /** Its devices may log in with the MD5 signature of JetLinks. */
   readonly login?: 'jetlinks';
   /** The client ids that its devices may use at a broker, with `{device}` and `*`. */

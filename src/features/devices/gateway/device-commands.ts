@@ -13,6 +13,8 @@ export interface CommandDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly protocol: DeviceProtocol;
+  /** A command without `replyParts` has failed after one reply with `more`, so the device may mean something else by that field. */
+  readonly onLonePart: (session: DeviceSession) => void;
 }
 
 /** How many commands can wait, and how long. */
@@ -34,6 +36,8 @@ export interface CommandRequest {
   readonly knownTopic?: string | undefined;
   /** `sent`: the command is done when the transport has delivered it. @defaultValue 'replied' */
   readonly wait?: 'sent' | 'replied' | undefined;
+  /** See `ProductPolicy.replyParts`. */
+  readonly replyParts?: boolean | undefined;
   /** Cancelled when the caller has gone or its deadline has passed. */
   readonly cancel: CancelToken;
 }
@@ -140,7 +144,7 @@ export class DeviceCommands {
       const isLate = reply.more === true ? this.#expired.has(commandId) : this.#expired.delete(commandId);
       return isLate ? 'late' : 'unknown';
     }
-    if (reply.success && (reply.more === true || pending.parts !== undefined)) {
+    if (reply.success && pending.replyParts !== false && (reply.more === true || pending.parts !== undefined)) {
       const why = addPart(pending, reply.output);
       if (why !== undefined) this.#fail(pending.id, new ClusterError('link-lost', `the reply was given up: ${why}`));
       if (why !== undefined || reply.more === true) return 'matched';
@@ -169,17 +173,29 @@ export class DeviceCommands {
     for (const pending of this.#bySession.get(session) ?? []) {
       this.#settle(pending);
       this.#remember(pending);
+      this.#reportLonePart(pending);
       pending.reject(
         withdraw(pending) ?? new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`),
       );
     }
   }
 
-  #await(id: string, { session, cancel, wait }: CommandRequest, message: EncodedCommand): Promise<unknown> {
+  #await(id: string, { session, cancel, wait, replyParts }: CommandRequest, message: EncodedCommand): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
       const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
-      const pending: Pending = { id, replyId, session, message, wait, sentTo: undefined, resolve, reject, releases };
+      const pending: Pending = {
+        id,
+        replyId,
+        session,
+        message,
+        wait,
+        replyParts,
+        sentTo: undefined,
+        resolve,
+        reject,
+        releases,
+      };
       this.#pending.set(id, pending);
       const carried = this.#bySession.get(session);
       if (carried === undefined) this.#bySession.set(session, new Set([pending]));
@@ -202,8 +218,13 @@ export class DeviceCommands {
     if (pending === undefined) return;
     this.#settle(pending);
     this.#remember(pending);
+    this.#reportLonePart(pending);
     pending.reject(withdraw(pending) ?? error);
     this.#sendNext(pending.session);
+  }
+
+  #reportLonePart({ session, parts, replyParts }: Pending): void {
+    if (replyParts === undefined && parts !== undefined && parts.outputs.length <= 1) this.#deps.onLonePart(session);
   }
 
   #settle(pending: Pending): void {
@@ -226,6 +247,7 @@ interface Pending {
   readonly replyId: string | undefined;
   readonly message: EncodedCommand;
   readonly wait: CommandRequest['wait'];
+  readonly replyParts: boolean | undefined;
   /** `undefined` while it waits for the command before it. */
   sentTo: DeviceClient | undefined;
   /** What has come of a reply in parts. */

@@ -119,7 +119,7 @@ export class DeviceGateway implements Startable {
     this.#protocol = protocol;
     this.#servers = new DeviceServers(protocol);
     this.#commands = new DeviceCommands(
-      { clock, random, protocol },
+      { clock, random, protocol, onLonePart: (session) => this.#warnOfLonePart(session) },
       {
         timeoutMs: options.commandTimeoutMs,
         perDeviceMax: options.commandsPerDeviceMax,
@@ -294,6 +294,13 @@ export class DeviceGateway implements Startable {
     this.#deps.host.log(device, 'dropped', `the time in ${field}; ${remedy}`);
   }
 
+  #warnOfLonePart({ device, client }: DeviceSession): void {
+    const text = 'a reply had "more": true, and no further part followed';
+    const remedy = 'if such a reply is complete, give the product replyParts: false';
+    this.#warn(client, text, { device: `${device.product}/${device.id}`, remedy });
+    this.#deps.host.log(device, 'dropped', `${text}; ${remedy}`);
+  }
+
   #onReply(session: DeviceSession, reply: PortReply): void {
     const borrowed = this.#servers.findBorrowed(session.device);
     if (borrowed !== undefined && this.#commands.answer(borrowed, reply) === 'matched') return;
@@ -359,7 +366,8 @@ export class DeviceGateway implements Startable {
   async #onCommand(session: DeviceSession, command: Omit<CommandRequest, 'session'>): Promise<unknown> {
     this.#counters.commands += 1;
     try {
-      const checked = this.#deps.products?.find(session.device.product)?.checkCommand(command.name, command.input);
+      const product = this.#deps.products?.find(session.device.product);
+      const checked = product?.checkCommand(command.name, command.input);
       if (checked?.isRefused === true) {
         throw new ClusterError('invalid-value', checked.why ?? 'the model refuses the command');
       }
@@ -368,6 +376,7 @@ export class DeviceGateway implements Startable {
         session,
         via,
         ...command,
+        replyParts: product?.model.replyParts,
         input: checked === undefined ? command.input : checked.value,
       });
       this.#counters.commandsAnswered += 1;

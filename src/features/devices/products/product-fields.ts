@@ -105,6 +105,8 @@ export const productFields = fields({
   timeField: text(),
   /** The zone of a time in `timeField` that names none, such as `Europe/Berlin`. @defaultValue `UTC` */
   timeZone: converted(text(), checkZone),
+  /** A reply with `"more": true` is a part, and its command waits for the rest. With `false`, the first reply ends the command. @defaultValue `true` */
+  replyParts: boolean(),
   /** Its devices may log in with the MD5 signature of JetLinks. */
   login: choice(['jetlinks']),
   /** The client ids that its devices may use when they log in at a broker. `{device}` is the id of the device, and `*` is any text. @defaultValue any */

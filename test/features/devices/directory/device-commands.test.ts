@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
 import { ClusterError, mayHaveRun, readField } from '../../../../src/core/errors.js';
+import { silentLogger } from '../../../../src/core/logger.js';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
 import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
 
@@ -176,6 +177,31 @@ describe('commands from any node', () => {
     const large = Array.from({ length: 30 }, () => ({ output: 'x'.repeat(50_000), more: true }));
     assert.match(String(await ask(device, ...large)), /unknown-answer: .*its parts take more than/);
   });
+
+  for (const [policy, end, warningCount] of [
+    [{ replyParts: false }, 'page 1', 0],
+    [{}, 'deadline-exceeded', 1],
+    [{ replyParts: true }, 'deadline-exceeded', 0],
+  ] as const) {
+    it(`end with ${end} after a single reply with more, for the product ${JSON.stringify(policy)}`, async () => {
+      const warnings: string[] = [];
+      const logger = { ...silentLogger, warn: (...line: unknown[]) => void warnings.push(JSON.stringify(line)) };
+      const { fleet, cluster, devices } = await startFleet({ policy, options: { logger } });
+      const device = fleet.connect('n2', 'p/a').subscribe();
+      device.send = async ({ payload }) => {
+        const id = readField(JSON.parse(Buffer.from(payload).toString()), 'id');
+        device.say('reply', { id, output: 'page 1', more: true });
+      };
+      const ask = (): Promise<unknown> =>
+        devices.command('p/a', 'log').then(
+          (one) => readField(one, 'output'),
+          (error: unknown) => readField(error, 'code'),
+        );
+      assert.deepEqual(await cluster.settle(Promise.all([ask(), ask()])), [end, end]);
+      await cluster.pass(1000);
+      assert.equal(warnings.filter((line) => line.includes('replyParts: false')).length, warningCount);
+    });
+  }
 
   it('are refused as overloaded when too many are kept', async () => {
     const { cluster, devices } = await startFleet();
