@@ -14,6 +14,7 @@ import {
   type PartialCondition,
   toPartialCondition,
   toServesAsPrevious,
+  type UnknownIf,
 } from './missing-fields.js';
 import { type Instrument, parseExpression } from './parse-expression.js';
 import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
@@ -136,21 +137,21 @@ export class ExpressionCompiler {
   }
 
   /** Makes `whole`, the compiled `text`, unknown for a message that lacks a field below one of `roots`. It is parsed at its first message, when it is known to be correct. */
-  toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], hasGuards: boolean): PartialCondition {
+  toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], unknownIf: UnknownIf): PartialCondition {
     const compile = (part: string): RuleValue<boolean> => {
       const placed = { text: part, place: () => ({ line: 1, column: 1 }) };
       return this.#withFactsOf(placed).#compileCondition(placed) ?? whole;
     };
     const create = (): PartialCondition =>
-      toPartialCondition({ text: repairSpaces(text), ast: this.parse(text), roots, hasGuards, whole, compile });
+      toPartialCondition({ text: repairSpaces(text), ast: this.parse(text), roots, unknownIf, whole, compile });
     let run: PartialCondition | undefined;
     return (message) => (run ??= create())(message);
   }
 
   /** See `findLack`, for the fields of `value`. */
-  toLack(text: string, isInAnyBranch: boolean): RuleValue<string | undefined> {
+  toLack(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
-    return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch))(message);
+    return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
   }
 
   /** See `toServesAsPrevious`, for any of these expressions. */

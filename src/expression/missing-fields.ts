@@ -11,14 +11,19 @@ import { valueAt } from './value-at.js';
 /** Gives `undefined` for unknown. */
 export type PartialCondition = RuleValue<boolean | undefined>;
 
+/**
+ * When a condition is unknown. `failing`: only if CEL has no result without the field. `missing`: also if it reads a field that is `null`.
+ * `guarded`: also for `has(x) && x > 80` without `x`; see `findGuarded`.
+ */
+export type UnknownIf = 'failing' | 'missing' | 'guarded';
+
 /** A correct condition. */
 export interface ParsedCondition {
   readonly text: string;
   readonly ast: ASTNode;
   /** The names whose fields may be missing. */
   readonly roots: readonly string[];
-  /** With it, `has(x) && x > 80` is unknown without `x`. See `findGuarded`. */
-  readonly hasGuards: boolean;
+  readonly unknownIf: UnknownIf;
   readonly whole: RuleValue<boolean>;
   compile(text: string): RuleValue<boolean>;
 }
@@ -29,6 +34,8 @@ interface Path {
   readonly valuePath?: string;
   /** It is compared with `null`, which is then a value like any other. */
   readonly takesNull?: boolean;
+  /** It is an operand that is certain to fail for `null`. */
+  readonly refusesNull?: boolean;
 }
 
 const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-', '*', '/', '%']);
@@ -36,7 +43,7 @@ const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-
 /** A message with all fields runs the whole condition. For another one its parts run, and none of them throws for the missing field. */
 export function toPartialCondition(condition: ParsedCondition): PartialCondition {
   const paths = findPaths(condition.ast, condition.roots, true);
-  const guarded = condition.hasGuards ? findGuarded(condition.ast, paths) : [];
+  const guarded = condition.unknownIf === 'guarded' ? findGuarded(condition.ast, paths) : [];
   let parts: PartialCondition | undefined;
   return (message) => {
     if (!lacksSome(paths, message)) return condition.whole(message);
@@ -79,8 +86,12 @@ export function findLack(
   ast: ASTNode,
   roots: readonly string[],
   isInAnyBranch: boolean,
+  unknownIf: UnknownIf,
 ): RuleValue<string | undefined> {
-  const paths = findPaths(ast, roots, isInAnyBranch);
+  const read = findPaths(ast, roots, isInAnyBranch);
+  // The guard in `x != null && int(x) > 1` says that the other branch has no use for `null`.
+  const guardsNull = isInAnyBranch && read.some((path) => path.takesNull === true);
+  const paths = unknownIf === 'failing' && !guardsNull ? allowNull(read) : read;
   return (message) => {
     for (const path of paths) if (lacks(path, message)) return pathToText(path);
     return undefined;
@@ -141,7 +152,15 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   if (op === '&&') return logic(false, compile(args[0]), compile(args[1]));
   if (op === '!_') return choose(compile(args), no, yes);
   if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
-  const run = unless(findPaths(node, condition.roots, false), condition.compile(textOf(node, condition.text)));
+  const paths = findPaths(node, condition.roots, false);
+  const plain = condition.compile(textOf(node, condition.text));
+  if (condition.unknownIf === 'failing') {
+    // Only the evaluation shows whether a function takes `null`.
+    return unless(allowNull(paths), (message) =>
+      lacksSome(paths, message) ? findResult(plain, message) : plain(message),
+    );
+  }
+  const run = unless(paths, plain);
   const tested = findTested(node);
   if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
   // A guard must not let `null` pass, or the other fields of the condition could not decide.
@@ -149,6 +168,20 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
     const holds = run(message);
     return holds === true && lacks(tested, message) ? false : holds;
   };
+}
+
+/** Gives unknown if a condition has no result for a message. It still throws when it exceeds a limit. */
+export function findResult(condition: PartialCondition, message: RuleMessage): boolean | undefined {
+  try {
+    return condition(message);
+  } catch (error) {
+    if (error instanceof ClusterError && error.code === 'handler-failed') return undefined;
+    throw error;
+  }
+}
+
+function allowNull(paths: readonly Path[]): readonly Path[] {
+  return paths.map((path) => ({ ...path, takesNull: path.refusesNull !== true }));
 }
 
 const [yes, no] = [(): boolean => true, (): boolean => false];
@@ -225,7 +258,8 @@ function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyB
     const [path, compared] = [toPath(node), findComparedWithNull(node)];
     if (compared !== undefined) paths.push({ ...compared, takesNull: true });
     else if (path === undefined) visit(findNeeded(node, isInAnyBranch), needsNumbers.has(node.op));
-    else if (refusesNull || (path.names.length > 1 && path.valuePath === undefined)) paths.push(path);
+    else if (refusesNull) paths.push({ ...path, refusesNull });
+    else if (path.names.length > 1 && path.valuePath === undefined) paths.push(path);
   };
   visit(root);
   return paths.filter(({ names: [name = ''] }) => roots?.includes(name) !== false);

@@ -142,6 +142,24 @@ export const steps = {
     assert.match(await run(2, 'try', save(`${text}]`)), /did you mean where/);
   });
 
+  for (const [fields, code] of [
+    ['where: value.properties.t > 80\nto: /hot', 1],
+    ['select: value.properties.t\nto: /hot', 1],
+    ['steps: [{ to: /hot, select: value.properties.t }]', 1],
+    ['window: 1s\naggregate: { n: { avg: value.properties.t } }\nto: /hot', 1],
+    ['alarm: { raise: value.properties.t > 80 }', 1],
+    ['where: value.properties.t > 80\nalarm: { silent: 1m }', 1],
+    ['window: 1s\naggregate: { n: { avg: value.properties.t } }\nalarm: { raise: n > 80 }', 1],
+    ['where: has(value.properties.t) && value.properties.t > 80\nto: /hot', 0],
+    ['alarm: { raise: has(value.properties.t) && value.properties.t > 80 }', 0],
+  ] as const) {
+    it(`exits with ${code} if no report has the property of ${fields.replaceAll('\n', ', ')}`, async () => {
+      const partial = [save(`name: r\nfrom: /in\n${fields}`), '--event', '/in {"properties":{"p":1}}'];
+      assert.equal((await run(code, 'try', ...partial)).includes('could judge none'), code === 1);
+      await run(0, 'try', ...partial, '--event', '/in {"properties":{"t":20}}');
+    });
+  }
+
   it('says what is wrong with events', async () => {
     assert.match(await run(1, 'try', save(cool), '--event', '/room/a {}'), /No such key: temperature/);
     assert.match(await run(0, 'try', save(cool), '--event', '/Room/a "\u202e"'), /\\u202e[^]*differs in letter case/);

@@ -20,7 +20,7 @@ export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, sc
       if (rule.role !== undefined) return keyOf(rule, event);
       setVariables(rule, joins, event);
     }
-    return where === undefined || where(event ?? given);
+    return where === undefined || where(event ?? given) === true;
   };
   return scheduler === undefined || rule.meter === undefined ? run : scheduler.runSlice(rule.meter, { steps: 0, run });
 }

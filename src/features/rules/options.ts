@@ -366,6 +366,8 @@ export const alarmFields = fields(
     silent: wait('the time without an event, such as 10m'),
     /** The time between two reminders. */
     repeat: duration({ bare: 'refused', least: '1m', expected: 'the time between two reminders, such as 15m' }),
+    /** With `evaluate`, `null` is a value like any other, and `has(x) && x > 80` is false without `x`. With `unknown`, neither raises or clears the alarm. @defaultValue `unknown` */
+    ifMissing: choice(['unknown', 'evaluate']),
     /** A severity, or severities with their conditions. */
     severity: either([choice(alarmSeverities), severityFields], { usual: 'warning' }),
   },

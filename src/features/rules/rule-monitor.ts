@@ -91,6 +91,8 @@ export class RuleMonitor {
   #lostLog: LimitedLog | undefined;
   #mayHaveLostLog: LimitedLog | undefined;
   #refusedCount = 0;
+  #unjudgedCount = 0;
+  #hasNamedIfMissing = false;
   /** Unlike the counters, this keeps the outputs whose actions have failed. */
   #outputCount = 0;
   /** Made at the first failure of this version of the rule. */
@@ -126,6 +128,7 @@ export class RuleMonitor {
     const missing = findMissingField(error);
     if (missing !== undefined) {
       this.lacked(missing);
+      this.unjudged();
       return this.ended('filtered', message);
     }
     this.counters.in += 1;
@@ -216,7 +219,10 @@ export class RuleMonitor {
   /** Something failed after the event had its outcome, or without an event. With `isReplaced` it was an earlier version, so the rule does not count as failing. */
   outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
-    if (missing !== undefined) return this.lacked(missing);
+    if (missing !== undefined) {
+      this.unjudged();
+      return this.lacked(missing);
+    }
     this.counters.actionsFailed += 1;
     // A nested step puts its path in front of the error.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
@@ -236,6 +242,27 @@ export class RuleMonitor {
     this.missingField = field;
   }
 
+  /** See `RuleEffects.unjudged`. */
+  unjudged(): void {
+    this.#unjudgedCount += 1;
+  }
+
+  /** See `RuleStats.lacksFields`. `matched` also counts the latest values that a new rule judges, which are no events. */
+  get lacksFields(): boolean {
+    const { in: taken, matched, out } = this.counters;
+    return taken > 0 && out === 0 && this.#unjudgedCount >= Math.max(taken, matched);
+  }
+
+  /** See `RuleEffects.ignored`. It warns once for each version of the rule, because most such events are partial reports. */
+  ignored({ topic }: RuleMessage): void {
+    if (this.#hasNamedIfMissing) return;
+    this.#hasNamedIfMissing = true;
+    this.#deps.logger.warn(
+      'an alarm ignores events in which a field is null or missing; give it ifMissing: evaluate if they must raise or clear it, or ifMissing: unknown to end this warning',
+      { rule: this.#rule, topic },
+    );
+  }
+
   /** A stored message was retried, and has failed again. */
   retried(error: unknown): void {
     this.counters.retried += 1;
@@ -249,6 +276,7 @@ export class RuleMonitor {
     this.#failures?.removeCheck?.();
     this.#failures = undefined;
     this.#hasJudged = false;
+    this.#hasNamedIfMissing = false;
   }
 
   /** Ends the warnings about failures. Work that is still running raises no new one. */

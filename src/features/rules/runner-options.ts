@@ -60,4 +60,6 @@ export interface RuleStats {
   readonly note: string | undefined;
   /** The last field that an event lacked, such as `value.properties.t`. */
   readonly missingField?: string;
+  /** Set if the rule has had events, and each lacked a field without which an expression has no result. */
+  readonly lacksFields?: true;
 }

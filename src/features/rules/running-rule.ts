@@ -244,12 +244,12 @@ export class RunningRule {
   }
 
   stats(): RuleStats {
-    const { counters, lastError, note, missingField } = this.monitor;
+    const { counters, lastError, note, missingField, lacksFields } = this.monitor;
     const keyed = this.keyed ?? this.#waiting?.keyed;
     const { name, file } = this.rule;
     const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
     const stats = { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note };
-    return missingField === undefined ? stats : { ...stats, missingField };
+    return { ...stats, ...(missingField !== undefined && { missingField }), ...(lacksFields && { lacksFields }) };
   }
 
   lags(): readonly FoundLag[] {

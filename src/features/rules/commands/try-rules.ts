@@ -26,7 +26,7 @@ export interface TrialInput {
   readonly answers: Readonly<Record<string, string>>;
 }
 
-/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed. */
+/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed, or if a rule could judge none of its events. */
 export async function tryRules(
   work: Work,
   input: TrialInput,
@@ -70,13 +70,18 @@ function printActivity({ print }: Work, activity: RuleActivity): void {
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
-function printEnd({ print }: Work, { faults, rules }: TrialEnd): void {
+function printEnd({ print, terminal }: Work, { faults, rules, lacking }: TrialEnd): void {
   if (faults.length > 0) throw faultsToError(faults);
   for (const rule of rules) {
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
     print({ kind: 'rule', ...rule }, [`${rule.name}: ${countersToText(rule.counters)}`, ...hints]);
   }
-  if (rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {
+  for (const name of lacking) {
+    terminal.note(
+      `rule ${name} could judge none of its events, because each lacks a field that it needs; check the names, or add an event that has the fields`,
+    );
+  }
+  if (lacking.length > 0 || rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {
     throw new CommandFailure(exitCodes.failed);
   }
 }

@@ -3,7 +3,7 @@ import { hashText } from '../../../core/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { findMissingField } from '../../../expression/missing-fields.js';
+import { findMissingField, type UnknownIf } from '../../../expression/missing-fields.js';
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
@@ -100,7 +100,9 @@ export class PlanReader {
       ...judgeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
-      where: alarm === undefined ? where : this.#skipMissing(where),
+      where:
+        alarm === undefined ? where : this.#skipMissing(where, alarm.ifMissing === 'evaluate' ? 'failing' : 'missing'),
+      evaluatedWhere: alarm && this.#skipMissing(where, 'failing'),
       lacksProperty: toLacksProperty(
         this.eventExpressions,
         ifGiven(where, () => this.#whereText),
@@ -154,13 +156,17 @@ export class PlanReader {
   }
 
   /** In a rule with an alarm, an event that lacks a field of `where` or of an aggregate does not pass. */
-  #skipMissing(where: RulePlan['where']): RulePlan['where'] {
+  #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;
-    const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), false);
-    const lacks = this.#aggregates.flatMap(({ text }) => (text === '' ? [] : expressions.toLack(text, false)));
-    if (lacks.length === 0) return passes && ((message) => passes(message) === true);
-    return (message) =>
-      (passes === undefined || passes(message) === true) && lacks.every((one) => one(message) === undefined);
+    const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), unknownIf);
+    const lacks = this.#aggregates.flatMap(({ text }) =>
+      text === '' ? [] : expressions.toLack(text, false, unknownIf),
+    );
+    if (lacks.length === 0) return passes;
+    return (message) => {
+      const holds = passes === undefined || passes(message);
+      return holds === true && lacks.some((one) => one(message) !== undefined) ? undefined : holds;
+    };
   }
 
   #readRole(name: string, hasState: boolean): RuleMemory['role'] {
@@ -271,7 +277,7 @@ function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
 }
 
 function toLacksProperty(expressions: ExpressionCompiler, where: string | undefined): RulePlan['lacksProperty'] {
-  const findInWhere = where === undefined ? undefined : expressions.toLack(where, true);
+  const findInWhere = where === undefined ? undefined : expressions.toLack(where, true, 'failing');
   const servesAsPrevious = expressions.toServesAsPrevious(where === undefined ? [] : [where]);
   return (report, error) =>
     (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true &&

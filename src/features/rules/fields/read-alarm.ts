@@ -1,6 +1,6 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { hasFields } from '../../../core/value-paths.js';
-import { type PartialCondition, testsPresence } from '../../../expression/missing-fields.js';
+import { type PartialCondition, testsPresence, type UnknownIf } from '../../../expression/missing-fields.js';
 import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';
@@ -15,7 +15,7 @@ const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 /** Reads `alarm`. `roots` are the names that hold readings, and `where` is the text of that field. */
 export function readAlarm(field: FileField, roots: readonly string[], where: string): AlarmPlan {
   const fields = field.open(alarmFields);
-  const { raise, clear, for: forMs, clearFor, times, within, silent, repeat, severity } = fields.all();
+  const { raise, clear, for: forMs, clearFor, times, within, silent, repeat, severity, ifMissing } = fields.all();
   if (silent === undefined) fields.require(['raise']);
   else fields.refuse(['raise', 'for', 'clearFor', 'times', 'within'], 'a rule of its own for silent', 'beside silent');
   if ((times ?? within) !== undefined) {
@@ -29,22 +29,29 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
   // A rule that names such a topic has its own use for it.
   const ofNodes = notices.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
   const [raiseText = '', clearText = ''] = ['raise', 'clear'].map((name) => textOf(fields.optional(name)?.node));
-  const toPartial = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined =>
-    whole && doubtExpired(expressions.toPartial(text, whole, roots, true));
+  const unknownIf: UnknownIf = ifMissing === 'evaluate' ? 'failing' : 'guarded';
+  const toPartial = (
+    text: string,
+    whole: RuleValue<boolean> | undefined,
+    mode = unknownIf,
+  ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, roots, mode));
   const texts = [raiseText, clearText, where].filter((text) => text !== '');
-  const lacks = texts.map((one) => expressions.toLack(one, true));
+  const lacks = texts.map((one) => expressions.toLack(one, true, unknownIf));
   const levels = alarmSeverities.flatMap((name) => {
     if (typeof severity === 'string') return [];
     const holds = toPartial(textOf(findChild(fields.optional('severity')?.node, name)), severity[name]);
     return holds === undefined ? [] : [{ name, holds }];
   });
+  const usesAbsence = ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
+    ifMissing,
+    evaluated: { raise: toPartial(raiseText, raise, 'failing'), clear: toPartial(clearText, clear, 'failing') },
     findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     servesAsPrevious: expressions.toServesAsPrevious(texts),
     readsAbsence: () =>
-      [raiseText, clearText].some((text) => text !== '' && readsAbsence(expressions.parse(text), false)) ||
+      [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),
     forMs,
     clearForMs: clearFor,

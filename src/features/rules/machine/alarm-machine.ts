@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { findBusTenant, findTenant } from '../../../core/tenant-names.js';
+import { findResult } from '../../../expression/missing-fields.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';
@@ -48,6 +49,16 @@ export class AlarmMachine {
     const judged = { message, isHit, timeMs };
     if (alarm?.active !== true) return this.#judgeInactive(state, judged, nowMs);
     return this.#judgeActive(state, alarm, judged, nowMs);
+  }
+
+  /** Whether an `unknown` event would move the alarm or its wait with `ifMissing: evaluate`; `undefined` if it would stay unknown. */
+  wouldCount({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
+    const { raise, clear } = this.#plan.evaluated;
+    const isActive = alarm?.active === true;
+    if (isActive && clear !== undefined) return findResult(clear, message);
+    const isHit = raise && findResult(raise, message);
+    if (isHit === undefined) return undefined;
+    return isActive ? this.#isOver(message, isHit) : isHit || holdsMs !== undefined;
   }
 
   #judgeInactive(

@@ -24,6 +24,10 @@ export interface RuleEffects {
   count(event: 'matched' | 'future' | 'truncated' | 'unknown'): void;
   /** In place of `count('unknown')`, if the field is known. */
   readonly lacked?: ((field: string) => void) | undefined;
+  /** An event lacks a field, so that the rule has no result for it with any `ifMissing`. */
+  readonly unjudged?: (() => void) | undefined;
+  /** The alarm does not set `ifMissing`, and has ignored an event that would count with `evaluate`. */
+  readonly ignored?: ((event: RuleMessage) => void) | undefined;
   /** An alarm has judged an event, or a window has taken one. */
   readonly worked?: ((event: RuleMessage) => void) | undefined;
   /** The clock of a key was reset and shows `timeMs`, so its event happens now. */

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { skewMsMax } from '../../../core/report-order.js';
+import { findResult } from '../../../expression/missing-fields.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
@@ -146,9 +147,15 @@ export class RuleMachine {
       state.eventMs = eventMs;
     }
     if (result === 'filtered') return result;
+    this.#noteUnknown(event, alarm.wouldCount(state, event));
     if (missing === undefined) this.#effects.count('unknown');
     else this.#effects.lacked?.(missing);
     return 'held';
+  }
+
+  #noteUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
+    if (wouldCount === undefined) this.#effects.unjudged?.();
+    else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.ignored?.(event);
   }
 
   /** After a clock was set back, the key follows it. */
@@ -202,7 +209,7 @@ export class RuleMachine {
 
   /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */
   #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
-    const { keeps, where, time, window } = this.plan;
+    const { keeps, where, evaluatedWhere, time, window } = this.plan;
     const { key, previous = null, eventMs = timeMs } = state;
     const published = keeps.published ? (state.alarm ?? state.published ?? null) : null;
     const variables = { key, previous, elapsedMs: timeMs - eventMs, published };
@@ -213,7 +220,9 @@ export class RuleMachine {
       if (keeps.elapsed || (time !== undefined && (window === undefined || keeps.previous))) state.eventMs = timeMs;
     }
     this.#effects.join(event, variables);
-    if (where !== undefined && !where(event)) return false;
+    const passes = where === undefined || where(event);
+    if (passes === undefined) this.#noteUnknown(event, evaluatedWhere && findResult(evaluatedWhere, event));
+    if (passes !== true) return false;
     this.#effects.count('matched');
     return true;
   }

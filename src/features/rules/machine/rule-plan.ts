@@ -17,7 +17,10 @@ export interface RulePlan {
   readonly hasOwnKeys: boolean;
   /** 0 without `time`. */
   readonly lateMs: number;
-  readonly where: RuleValue<boolean> | undefined;
+  /** In a rule with an alarm, it gives `undefined` for an event that lacks a field of `where` or of an aggregate. */
+  readonly where: RuleValue<boolean | undefined> | undefined;
+  /** What `where` gives with `ifMissing: evaluate`. Only a rule with an alarm has it. */
+  readonly evaluatedWhere: RulePlan['where'];
   /** True if a report lacks a property that `where` reads, or that the expression with this error needed, and has none that `where` reads of `previous`. */
   readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
@@ -72,11 +75,15 @@ export interface AlarmPlan {
   /** Both give `undefined` if the event does not tell. */
   readonly raise: RuleValue<boolean | undefined> | undefined;
   readonly clear: RuleValue<boolean | undefined> | undefined;
+  /** `undefined` if the author has not chosen, and may not know of the choice. */
+  readonly ifMissing: 'unknown' | 'evaluate' | undefined;
+  /** What the conditions give with `ifMissing: evaluate`. */
+  readonly evaluated: Pick<AlarmPlan, 'raise' | 'clear'>;
   /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
   readonly findMissing: RuleValue<string | undefined>;
   /** True if a report has a property that they read of `previous`. */
   readonly servesAsPrevious: RuleValue<boolean>;
-  /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does not. */
+  /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does so only with `ifMissing: evaluate`. */
   readonly readsAbsence: () => boolean;
   readonly forMs: AlarmWait | undefined;
   readonly clearForMs: AlarmWait | undefined;

@@ -90,6 +90,8 @@ export class RuleState {
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
       lacked: (field) => monitor.lacked(field),
+      unjudged: () => monitor.unjudged(),
+      ignored: (event) => monitor.ignored(event),
       worked: (event) => {
         monitor.worked(event);
         this.judgedKeys?.add(stateKeyOf(event));

@@ -33,8 +33,11 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly warn?: (doubt: string) => void;
 }
 
-/** `hasPlans`: more may happen if more time passes. */
-export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & { readonly hasPlans: boolean };
+/** `hasPlans`: more may happen if more time passes. `lacking`: the rules with `RuleStats.lacksFields`. */
+export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & {
+  readonly hasPlans: boolean;
+  readonly lacking: readonly string[];
+};
 
 /** Runs rules on their own bus and clock. Nothing leaves the dry run. */
 export function runTrial(setup: TrialSetup): Promise<TrialEnd> {
@@ -84,7 +87,7 @@ class RuleTrial {
       steps: withoutEffects(language.steps ?? {}, this.#record),
     });
     const compiled = await finishWithPauses(compiling, this.#setup.pause);
-    if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false };
+    if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false, lacking: [] };
     this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
     for (const doubt of compiled.rules.flatMap((rule) => rule.findDoubts())) this.#setup.warn?.(doubt);
     const services = createTrialServices(clock, this.#record, answers);
@@ -102,7 +105,8 @@ class RuleTrial {
     await runner.start();
     try {
       await this.#play();
-      return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans };
+      const lacking = runner.stats().flatMap(({ name, lacksFields }) => (lacksFields ? [name] : []));
+      return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans, lacking };
     } finally {
       this.#isEnded = true;
       await Promise.all([runner.stop(), clock.runTo(clock.wallMs() + 10_000, () => false)]);

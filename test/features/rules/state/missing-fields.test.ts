@@ -99,6 +99,67 @@ describe('a report without the field of an alarm', () => {
   });
 });
 
+describe('ifMissing of an alarm', () => {
+  const values = [{}, { e: null }, { e: null, p: 9 }, { p: 1 }, { e: null, p: null }];
+  for (const raise of [
+    'value.e == "E1"',
+    'value.e != "ok"',
+    'value.e == value.p',
+    'value.e in ["E1", "E2"]',
+    '!(value.e in [0, 1])',
+    '1 in [value.e, value.p]',
+    'type(value.e) == string',
+    'value.e.?code.orValue(0) > 0',
+    'has(value.e.code)',
+    'has(value.e.a.b)',
+    'valueAt(value, "e.code") == 1',
+    'value.e',
+    'value.e.startsWith("E")',
+    'value.e > 1 || value.p > 5',
+    'value.e != null && value.e > 1',
+    'has(value.e) && value.e != 0',
+    '(value.e == 1 ? 1 : 2) > 1',
+  ]) {
+    it(`with evaluate, gives ${raise} its result in plain CEL, and unknown for its error`, async () => {
+      const { alarm } = createMachine(`${head}alarm: { raise: '${raise}', ifMissing: evaluate }`).machine.plan;
+      const plain = await LocalRule.start(`${head}select: '${raise}'\nto: /out/x`);
+      for (const value of values) {
+        plain.send('a', value);
+        const [expected] = await plain.pass(1);
+        assert.equal(alarm?.raise?.(toEvent(value)), expected ?? undefined, JSON.stringify(value));
+      }
+    });
+  }
+
+  const both = ['a raised', 'a cleared'];
+  for (const [fields, last, usual, evaluated] of [
+    ['alarm: { raise: value.e == 1', { e: null }, ['a raised'], both],
+    ['alarm: { raise: value.e != 1', { e: null }, [], ['a raised']],
+    ['alarm: { raise: has(value.e) && value.e != 0', {}, ['a raised'], both],
+    ['alarm: { raise: value.e > 0, clear: value.e != 1', { e: null }, ['a raised'], both],
+    ['alarm: { raise: value.e == 1, for: 1s', { e: null }, ['a raised'], []],
+    ['where: value.e != 2\nalarm: { raise: has(value.p)', { e: null, p: 1 }, [], ['a raised']],
+    ['window: 1s\naggregate: { n: { count: value.e != 1 } }\nalarm: { raise: n > 0', { e: null }, [], ['a raised']],
+  ] as const) {
+    it(`is named once if it is not set and decides: ${fields.replaceAll('\n', ', ')} }`, async () => {
+      const run = async (option: string): Promise<unknown> => {
+        const rule = await LocalRule.start(`${head}${fields}${option} }`);
+        rule.send('a', { e: 1 }, last, last);
+        return [await rule.changes(1500), rule.warnings.filter((line) => line.includes('ifMissing')).length];
+      };
+      assert.deepEqual(await run(''), [usual, 1]);
+      assert.deepEqual(await run(', ifMissing: unknown'), [usual, 0]);
+      assert.deepEqual(await run(', ifMissing: evaluate'), [evaluated, 0]);
+    });
+  }
+
+  it('is not named where it would change nothing', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { raise: has(value.t) && value.t > 80 }`);
+    rule.send('a', {}, { t: 95 }, { t: null });
+    assert.deepEqual([await rule.changes(1000), rule.warnings], [['a raised'], []]);
+  });
+});
+
 describe('a report without a field, in a rule without an alarm', () => {
   const t = 'value.properties.t';
   const rise = `${t} - previous.properties.t`;
@@ -132,6 +193,16 @@ describe('a report without a field, in a rule without an alarm', () => {
   const begins = `has(${t}) && ${t} > 0 && !has(previous.properties.t)`;
   for (const [fields, reports, count] of [
     [`where: previous != null && (${either})\nto: /out/x`, [{ t: 1 }, { t: 2 }, { t: 9 }], 1],
+    [
+      `where: previous != null && ${t} == 1 && previous.properties.t != 1\nto: /out/x`,
+      [{ t: 1 }, { t: null }, { t: 1 }],
+      1,
+    ],
+    [
+      `where: previous != null && ${t} != null && int(${t}) > int(previous.properties.t)\nto: /out/x`,
+      [{ t: 1 }, { t: null }, { t: 2 }],
+      1,
+    ],
     [`where: previous != null && ${begins}\nto: /out/x`, [{}, { t: 1 }, { t: 1 }, {}, { t: 1 }], 2],
     [
       `alarm: { raise: previous != null && (value.properties.p > 5 || ${rise} > 5) }`,
