@@ -100,9 +100,7 @@ export class PlanReader {
       ...judgeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
-      where:
-        alarm === undefined ? where : this.#skipMissing(where, alarm.ifMissing === 'evaluate' ? 'failing' : 'missing'),
-      evaluatedWhere: alarm && this.#skipMissing(where, 'failing'),
+      ...this.#planWhere(where, alarm),
       lacksProperty: toLacksProperty(
         this.eventExpressions,
         ifGiven(where, () => this.#whereText),
@@ -153,6 +151,18 @@ export class PlanReader {
   #findReadings(): readonly string[] {
     const named = [...this.#joins.filter(({ kind }) => kind === 'latest'), ...this.#aggregates];
     return ['value', 'previous', 'latest', ...named.map(({ name }) => name)];
+  }
+
+  #planWhere(
+    where: RuleValue<boolean> | undefined,
+    alarm: RulePlan['alarm'],
+  ): Pick<RulePlan, 'where' | 'evaluatedWhere'> {
+    if (alarm === undefined) return { where, evaluatedWhere: undefined };
+    const evaluatedWhere = this.#skipMissing(where, 'failing');
+    return {
+      where: alarm.ifMissing === 'evaluate' ? evaluatedWhere : this.#skipMissing(where, 'missing'),
+      evaluatedWhere,
+    };
   }
 
   /** In a rule with an alarm, an event that lacks a field of `where` or of an aggregate does not pass. */

@@ -209,7 +209,7 @@ export class RuleMachine {
 
   /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */
   #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
-    const { keeps, where, evaluatedWhere, time, window } = this.plan;
+    const { keeps, time, window } = this.plan;
     const { key, previous = null, eventMs = timeMs } = state;
     const published = keeps.published ? (state.alarm ?? state.published ?? null) : null;
     const variables = { key, previous, elapsedMs: timeMs - eventMs, published };
@@ -220,6 +220,11 @@ export class RuleMachine {
       if (keeps.elapsed || (time !== undefined && (window === undefined || keeps.previous))) state.eventMs = timeMs;
     }
     this.#effects.join(event, variables);
+    return this.#matches(event);
+  }
+
+  #matches(event: RuleEvent): boolean {
+    const { where, evaluatedWhere } = this.plan;
     const passes = where === undefined || where(event);
     if (passes === undefined) this.#noteUnknown(event, evaluatedWhere && findResult(evaluatedWhere, event));
     if (passes !== true) return false;
