@@ -3,7 +3,7 @@ import { hashText } from '../../../core/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { findMissingField, type UnknownIf } from '../../../expression/missing-fields.js';
+import { findMissingField, findResult, type UnknownIf } from '../../../expression/missing-fields.js';
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
@@ -158,10 +158,10 @@ export class PlanReader {
     alarm: RulePlan['alarm'],
   ): Pick<RulePlan, 'where' | 'evaluatedWhere'> {
     if (alarm === undefined) return { where, evaluatedWhere: undefined };
-    const evaluatedWhere = this.#skipMissing(where, 'failing');
+    const evaluated = this.#skipMissing(where, 'failing');
     return {
-      where: alarm.ifMissing === 'evaluate' ? evaluatedWhere : this.#skipMissing(where, 'missing'),
-      evaluatedWhere,
+      where: alarm.ifMissing === 'evaluate' ? evaluated : this.#skipMissing(where, 'missing'),
+      evaluatedWhere: evaluated && ((message) => findResult(evaluated, message)),
     };
   }
 

@@ -1,6 +1,11 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { hasFields } from '../../../core/value-paths.js';
-import { type PartialCondition, testsPresence, type UnknownIf } from '../../../expression/missing-fields.js';
+import {
+  findResult,
+  type PartialCondition,
+  testsPresence,
+  type UnknownIf,
+} from '../../../expression/missing-fields.js';
 import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';
@@ -35,6 +40,10 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     whole: RuleValue<boolean> | undefined,
     mode = unknownIf,
   ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, roots, mode));
+  const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
+    const condition = toPartial(text, whole, 'failing');
+    return condition && ((message) => findResult(condition, message));
+  };
   const texts = [raiseText, clearText, where].filter((text) => text !== '');
   const lacks = texts.map((one) => expressions.toLack(one, true, unknownIf));
   const levels = alarmSeverities.flatMap((name) => {
@@ -47,7 +56,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
     ifMissing,
-    evaluated: { raise: toPartial(raiseText, raise, 'failing'), clear: toPartial(clearText, clear, 'failing') },
+    evaluated: { raise: toEvaluated(raiseText, raise), clear: toEvaluated(clearText, clear) },
     findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     servesAsPrevious: expressions.toServesAsPrevious(texts),
     readsAbsence: () =>

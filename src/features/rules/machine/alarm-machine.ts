@@ -1,6 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
 import { findBusTenant, findTenant } from '../../../core/tenant-names.js';
-import { findResult } from '../../../expression/missing-fields.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';
@@ -55,8 +54,8 @@ export class AlarmMachine {
   wouldCount({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
     const { raise, clear } = this.#plan.evaluated;
     const isActive = alarm?.active === true;
-    if (isActive && clear !== undefined) return findResult(clear, message);
-    const isHit = raise && findResult(raise, message);
+    if (isActive && clear !== undefined) return clear(message);
+    const isHit = raise?.(message);
     if (isHit === undefined) return undefined;
     return isActive ? this.#isOver(message, isHit) : isHit || holdsMs !== undefined;
   }

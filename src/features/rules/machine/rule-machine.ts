@@ -1,6 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
 import { skewMsMax } from '../../../core/report-order.js';
-import { findResult } from '../../../expression/missing-fields.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
@@ -226,7 +225,7 @@ export class RuleMachine {
   #matches(event: RuleEvent): boolean {
     const { where, evaluatedWhere } = this.plan;
     const passes = where === undefined || where(event);
-    if (passes === undefined) this.#noteUnknown(event, evaluatedWhere && findResult(evaluatedWhere, event));
+    if (passes === undefined) this.#noteUnknown(event, evaluatedWhere?.(event));
     if (passes !== true) return false;
     this.#effects.count('matched');
     return true;

@@ -19,7 +19,7 @@ export interface RulePlan {
   readonly lateMs: number;
   /** In a rule with an alarm, it gives `undefined` for an event that lacks a field of `where` or of an aggregate. */
   readonly where: RuleValue<boolean | undefined> | undefined;
-  /** What `where` gives with `ifMissing: evaluate`. Only a rule with an alarm has it. */
+  /** What `where` gives with `ifMissing: evaluate`, and `undefined` for a failure. Only a rule with an alarm has it. */
   readonly evaluatedWhere: RulePlan['where'];
   /** True if a report lacks a property that `where` reads, or that the expression with this error needed, and has none that `where` reads of `previous`. */
   readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
@@ -77,7 +77,7 @@ export interface AlarmPlan {
   readonly clear: RuleValue<boolean | undefined> | undefined;
   /** `undefined` if the author has not chosen, and may not know of the choice. */
   readonly ifMissing: 'unknown' | 'evaluate' | undefined;
-  /** What the conditions give with `ifMissing: evaluate`. */
+  /** What the conditions give with `ifMissing: evaluate`, and `undefined` for a failure. */
   readonly evaluated: Pick<AlarmPlan, 'raise' | 'clear'>;
   /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
   readonly findMissing: RuleValue<string | undefined>;
