@@ -150,13 +150,6 @@ export const others: readonly Other[] = [
     run: () => runNode(['--import', './scripts/typescript.js', 'test/faults/measure.ts']),
   },
   {
-    name: 'way',
-    summary: 'the files, calls and promises that one report needs on three nodes, also in the checkouts that you name',
-    smoke: true,
-    ownArguments: true,
-    run: (_options, args) => runNode(['--import', './scripts/typescript.js', 'bench/way/main.ts', ...args]),
-  },
-  {
     name: 'processes',
     summary: 'the MQTT load of two processes beside that of one',
     smoke: false,
