@@ -3,6 +3,29 @@ export function assert(condition: boolean, expected: string): asserts condition 
   if (!condition) throw new TypeError(`Expected ${expected}`);
 }
 
+/** Holds the first invariant that has failed. */
+export interface InvariantWatch {
+  broken: Error | undefined;
+}
+
+let watch: InvariantWatch | undefined;
+
+/** For the simulator. It replaces the previous watch, because one simulation runs at a time. */
+export function watchInvariants(next: InvariantWatch): void {
+  watch = next;
+}
+
+/**
+ * An `assert` for the state of a protocol, which no caller, peer or disk can make fail. Drivers catch errors and retry, so it also tells the
+ * simulator. `assert` does not, because a simulated program may misuse an API and handle the error.
+ */
+export function invariant(condition: boolean, expected: string): asserts condition {
+  if (condition) return;
+  const error = new TypeError(`Expected ${expected}`);
+  if (watch !== undefined) watch.broken ??= error;
+  throw error;
+}
+
 /** Returns the value, or throws when it is missing although the program says that it cannot be. */
 export function must<T>(value: T | undefined, expected: string): T {
   if (value === undefined) throw new TypeError(`Expected ${expected}`);

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { endCallStorage } from '../cluster/rpc/call-scope.js';
-import { addCount, chooseSeeds, type SimOutcome, type SimScenario } from './sim-scenario.js';
+import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } from './sim-scenario.js';
 import { simScenarios } from './sim-scenarios.js';
 
 /**
@@ -99,9 +99,9 @@ async function runScenario(scenario: SimScenario): Promise<void> {
 }
 
 async function runSeed(scenario: SimScenario, seed: number): Promise<SimOutcome> {
-  const outcome = await scenario.run(seed);
+  const outcome = await trySeed(scenario, seed);
   if (!flags.twice || !outcome.ok) return outcome;
-  const again = await scenario.run(seed);
+  const again = await trySeed(scenario, seed);
   if (again.fingerprint === outcome.fingerprint) return outcome;
   return {
     ...outcome,

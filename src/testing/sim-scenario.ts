@@ -1,3 +1,5 @@
+import type { Simulator } from './simulator.js';
+
 /** The result of one seed. */
 export interface SimOutcome {
   readonly ok: boolean;
@@ -21,11 +23,26 @@ export interface SimScenario {
 
 /** The result of a run that has ended. */
 export function toOutcome(
-  { fingerprint }: Pick<SimOutcome, 'fingerprint'>,
+  { fingerprint, brokenInvariant }: Simulator,
   faults: readonly string[],
   counts: SimOutcome['counts'],
 ): SimOutcome {
+  // The run has stopped there, so the checkers would only report what it left unfinished.
+  if (brokenInvariant !== undefined) return { ok: false, faults: [errorToFault(brokenInvariant)], fingerprint, counts };
   return { ok: faults.length === 0, faults, fingerprint, counts };
+}
+
+/** Runs one seed. An error becomes its fault, so that a search names the seed and goes on. */
+export async function trySeed(scenario: Pick<SimScenario, 'run'>, seed: number): Promise<SimOutcome> {
+  try {
+    return await scenario.run(seed);
+  } catch (error) {
+    return { ok: false, faults: [errorToFault(error)], fingerprint: 0, counts: {} };
+  }
+}
+
+function errorToFault(error: unknown): string {
+  return (error instanceof Error ? error.stack : undefined) ?? String(error);
 }
 
 /** Adds to a count, which may be new. */

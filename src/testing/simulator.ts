@@ -1,4 +1,4 @@
-import { assert, must } from '../core/assert.js';
+import { assert, type InvariantWatch, must, watchInvariants } from '../core/assert.js';
 import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
 import { type Random, SeededRandom } from '../core/random.js';
 import { TimerQueue } from '../core/time/timer-queue.js';
@@ -28,6 +28,7 @@ export class Simulator implements Clock {
   readonly #wallStartMs: number;
   readonly #heap = new EventHeap();
   readonly #instant = new EventRing();
+  readonly #invariants: InvariantWatch = { broken: undefined };
   #now = 0;
   #ran = 0;
   #instantRan = 0;
@@ -39,6 +40,7 @@ export class Simulator implements Clock {
     this.seed = options.seed;
     this.random = new SeededRandom(options.seed);
     this.#wallStartMs = options.wallStartMs ?? 1_767_225_600_000;
+    watchInvariants(this.#invariants);
   }
 
   /** Events that have run. */
@@ -57,6 +59,11 @@ export class Simulator implements Clock {
    */
   get fingerprint(): number {
     return this.#fingerprint >>> 0;
+  }
+
+  /** @internal The first invariant that has failed, even if its error was caught. No event runs after it, and each run throws it. */
+  get brokenInvariant(): Error | undefined {
+    return this.#invariants.broken;
   }
 
   now(): MonotonicMs {
@@ -147,6 +154,7 @@ export class Simulator implements Clock {
   #begin(durationMs: number): number {
     assert(!this.#running, 'a simulator that is not running already');
     assert(durationMs >= 0, `a duration of 0 ms or more, not ${durationMs}`);
+    watchInvariants(this.#invariants);
     this.#running = true;
     return this.#now + durationMs;
   }
@@ -159,6 +167,7 @@ export class Simulator implements Clock {
       };
       const step = (): void => {
         try {
+          this.#checkInvariants();
           const instantOver = this.#nextAt() !== this.#now;
           if (instantOver && condition()) {
             stop();
@@ -184,12 +193,17 @@ export class Simulator implements Clock {
     });
   }
 
+  #checkInvariants(): void {
+    if (this.#invariants.broken !== undefined) throw this.#invariants.broken;
+  }
+
   #nextAt(): number {
     return this.#instant.size > 0 ? this.#now : this.#heap.nextAt();
   }
 
   /** Runs the next event if it is due by `end`. */
   #runNext(end: number): boolean {
+    this.#checkInvariants();
     const at = this.#heap.nextAt();
     if (at > this.#now && this.#instant.size > 0) {
       this.#carryOut(this.#instant.shift());

@@ -1,5 +1,23 @@
 import assert from 'node:assert/strict';
-import { chooseSeeds } from '../../src/testing/sim-scenario.js';
+import { invariant } from '../../src/core/assert.js';
+import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+describe('the outcome of a seed', () => {
+  it('names a broken invariant and its place, even if the scenario has caught the error', () => {
+    const simulator = new Simulator({ seed: 1 });
+    assert.throws(() => invariant(false, 'one leader'));
+    const { ok, faults } = toOutcome(simulator, [], {});
+    assert.equal(ok, false);
+    assert.match(faults.join(), /one leader.*sim-scenario\.test/s);
+  });
+
+  it('is a failure if the scenario throws', async () => {
+    const { ok, faults } = await trySeed({ run: () => Promise.reject(new Error('no leader')) }, 1);
+    assert.equal(ok, false);
+    assert.match(faults.join(), /no leader/);
+  });
+});
 
 describe('the seeds of a search', () => {
   it('are fewer for a costly scenario, but never none', () => {

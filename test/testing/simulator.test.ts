@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
+import { assert as assertContract, invariant } from '../../src/core/assert.js';
 import { after, toMonotonicMs } from '../../src/core/clock.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
@@ -18,6 +19,26 @@ describe('simulator', () => {
     assert.equal(simulator.run(10), 4);
     assert.deepEqual(ran, ['a@1', 'b@1', 'c@5', 'd@5']);
     assert.equal(simulator.now(), 10);
+  });
+
+  it('stops for good at an invariant whose error was caught', async () => {
+    const simulator = new Simulator({ seed: 1 });
+    simulator.setTimer(toMonotonicMs(5), () => assert.throws(() => invariant(false, 'one leader')));
+    simulator.setTimer(toMonotonicMs(6), () => invariant(false, 'no consequence'));
+    assert.throws(() => simulator.run(10), /one leader/);
+    assert.throws(() => simulator.step(), /one leader/);
+    await assert.rejects(
+      simulator.runUntil(() => true, 10),
+      /one leader/,
+    );
+    assert.equal(simulator.now(), 5);
+    assert.equal(new Simulator({ seed: 1 }).run(10), 0);
+  });
+
+  it('goes on if a program handles its own misuse of an API', () => {
+    const simulator = new Simulator({ seed: 1 });
+    simulator.afterTurn(() => assert.throws(() => assertContract(false, 'a name')));
+    assert.equal(simulator.run(10), 1);
   });
 
   it('agrees with a sorted list for any timers and cancels', () => {

@@ -1,4 +1,4 @@
-import { assert, must } from '../../../core/assert.js';
+import { invariant, must } from '../../../core/assert.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import { lagMsMax } from '../../../core/time/clock-check.js';
 import type { Durability, LogRecord, NewBatch } from '../log.js';
@@ -416,7 +416,7 @@ export class LogWriter {
     const isPromised = this.#options.durability === 'synced' || !this.#isLifeSafe();
     this.#storedNext = Math.max(this.#storedNext, isPromised ? this.#syncs.syncedNext : this.#writtenNext);
     // Otherwise a later record would get its receipt before it is written.
-    assert(this.#storedNext <= this.#next, 'that only appended records count as stored');
+    invariant(this.#storedNext <= this.#next, 'that only appended records count as stored');
     let stored = 0;
     while (stored < this.#written && must(this.#queue[stored], 'a batch').next <= this.#storedNext) stored += 1;
     for (const batch of this.#queue.splice(0, stored)) this.#release(batch);
@@ -442,7 +442,7 @@ export class LogWriter {
     this.#failures += 1;
     const first = this.#firstKept();
     // Readers have seen the stored records, and their writers have receipts.
-    assert(first >= this.#storedNext, 'that a fault takes no stored record back');
+    invariant(first >= this.#storedNext, 'that a fault takes no stored record back');
     const left = this.#syncs.cut(first);
     for (const segment of left) out.leave(segment);
     const current = this.#segment;
