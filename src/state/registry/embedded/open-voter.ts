@@ -47,6 +47,9 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
     const found = await replay(log, 'refuse');
     if (found === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
     const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
+    if (data.commit > logOf(data).last) {
+      throw new ClusterError('damaged', `log ${log.name}: committed entries are missing`);
+    }
     return await begin(data, new LogDisk(log, storage.state, generation), end > 0);
   } catch (error) {
     await Promise.allSettled([log.close()]);

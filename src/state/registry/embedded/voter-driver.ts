@@ -204,7 +204,9 @@ export class VoterDriver {
       apply: (index, { kind, data }) => {
         this.#grownBytes += data.length + entryOverheadBytes;
         if (kind !== 'command' || this.#service?.apply(index) === true) return;
-        this.state.apply(index, must(decodeCommands(data), 'a command that the leader has checked'));
+        const batch = decodeCommands(data);
+        if (batch === undefined) throw new ClusterError('damaged', `entry ${index} of the registry cannot be read`);
+        this.state.apply(index, batch);
       },
       readReady: (id) => this.#service?.readReady(id),
       changed: () => this.#endService(),

@@ -1,3 +1,4 @@
+import type { StoredVote } from '../machine/raft/raft-effects.js';
 import type { RaftEntry } from '../machine/raft/raft-entry.js';
 
 /** What the checker reads of the log of a leader. */
@@ -7,7 +8,7 @@ export interface CheckedLog {
   termAt(index: number): number | undefined;
 }
 
-/** Checks what must always hold: one leader in each term, one entry at each index, and no leader without a committed entry. */
+/** Checks what must always hold: one leader in each term, one entry at each index, no vote before its sync, and no leader without a committed entry. */
 export class RaftChecker {
   readonly faults: string[] = [];
   readonly committed: Map<number, string> = new Map();
@@ -23,6 +24,12 @@ export class RaftChecker {
       this.committed.set(index, text);
       this.#committedIn.set(index, term);
     } else if (known !== text) this.faults.push(`${voter} committed another entry ${index}`);
+  }
+
+  /** A voter sends its vote, while its disk has `stored`. */
+  votes(voter: string, sent: StoredVote, stored: StoredVote): void {
+    const isStored = stored.term > sent.term || (stored.term === sent.term && stored.vote === sent.vote);
+    if (!isStored) this.faults.push(`${voter} sent its vote of term ${sent.term} before it was synced`);
   }
 
   leads(voter: string, term: number, log: CheckedLog): void {

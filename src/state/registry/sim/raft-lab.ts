@@ -251,6 +251,9 @@ export class RaftLab {
   }
 
   #send(from: LabVoter, to: string, message: RaftMessage): void {
+    if (message.kind === 'vote-answer' && message.isGranted && !message.isPreVote) {
+      this.#checker.votes(from.id, { term: message.term, vote: to }, from.disk.vote);
+    }
     const target = this.voters.find(({ id }) => id === to);
     if (target === undefined || !this.filter(from.id, to, message)) return;
     const { losePercent, repeatPercent, delayMaxMs } = this.weather;

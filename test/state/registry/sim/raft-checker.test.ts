@@ -15,6 +15,15 @@ describe('state/registry/sim/raft-checker', () => {
   itRefuses('another entry at one index', /another entry 1/, () =>
     judge((checker) => checker.applied('b', 1, 1, entry(8))),
   );
+  itAccepts('a vote that is synced, or whose term is over', () =>
+    judge((checker) => {
+      checker.votes('b', { term: 2, vote: 'c' }, { term: 2, vote: 'c' });
+      checker.votes('b', { term: 2, vote: 'c' }, { term: 3, vote: '' });
+    }),
+  );
+  itRefuses('a vote before its sync', /before it was synced/, () =>
+    judge((checker) => checker.votes('b', { term: 2, vote: 'c' }, { term: 2, vote: '' })),
+  );
   itRefuses('two leaders in one term', /both led/, () => judge((checker) => checker.leads('b', 1, whole)));
   itRefuses('a leader without a committed entry', /without the committed entry 1/, () =>
     judge((checker) => checker.leads('b', 2, empty)),

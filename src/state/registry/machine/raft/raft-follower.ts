@@ -1,3 +1,4 @@
+import { invariant } from '../../../../core/assert.js';
 import type { RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import type { RaftJournal } from './raft-journal.js';
@@ -72,11 +73,12 @@ export class RaftFollower {
   }
 
   #answer(answer: Omit<AppendAnswer, 'kind' | 'term'>): void {
-    const { term, send } = this.#context;
+    const { term, send, journal } = this.#context;
+    invariant(!answer.isMatch || answer.index <= journal.stored, 'that only synced entries are acknowledged');
     send({ kind: 'append-answer', term, ...answer });
   }
 
-  /** Appends what is new. Entries are cut only where the leader has another one. Returns false if that would cut a committed one. */
+  /** Appends what is new. Entries are cut only where the leader has another one. Returns false if that would cut a committed one, or one of this leader. */
   #take({ previousIndex, entries }: AppendRequest): boolean {
     const { journal } = this.#context;
     const { log } = journal;
@@ -87,7 +89,7 @@ export class RaftFollower {
     const firstNew = entries.findIndex((entry, place) => !isEqual(entry, place));
     if (firstNew < 0) return true;
     const from = previousIndex + 1 + firstNew;
-    if (from <= journal.commit) return false;
+    if (from <= Math.max(journal.commit, this.#matched)) return false;
     if (from <= log.last) journal.cut(from);
     journal.write(entries.slice(firstNew));
     return true;

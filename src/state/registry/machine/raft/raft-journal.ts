@@ -1,3 +1,4 @@
+import { invariant } from '../../../../core/assert.js';
 import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import { entryBytes, RaftLog } from './raft-log.js';
@@ -49,10 +50,12 @@ export class RaftJournal {
   /** The oldest write, or snapshot, is on the disk. */
   written(): void {
     this.#stored = Math.max(this.#stored, this.#writes.shift() ?? 0);
+    invariant(this.#stored <= this.log.last, 'that only entries of the log count as stored');
   }
 
   /** Takes back the entries from an index on. The next write removes them from the disk. */
   cut(from: number): void {
+    invariant(from > this.#commit, 'no cut of a committed entry');
     const { bytes } = this.log;
     this.log.cut(from);
     this.#waitingBytes -= bytes - this.log.bytes;
@@ -63,6 +66,7 @@ export class RaftJournal {
   }
 
   commitTo(index: number): void {
+    invariant(index <= this.log.last, 'a commit within the log');
     while (this.#commit < index) {
       this.#commit += 1;
       const entry = this.log.entryAt(this.#commit);
@@ -73,6 +77,7 @@ export class RaftJournal {
 
   /** Begins again behind a snapshot of the leader. */
   install(snapshot: RaftSnapshot): void {
+    invariant(snapshot.index > this.#commit, 'a snapshot that takes no commit back');
     this.log.restart(snapshot);
     this.#stored = 0;
     this.#waitingBytes = 0;

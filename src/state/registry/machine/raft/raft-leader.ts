@@ -1,3 +1,4 @@
+import { invariant } from '../../../../core/assert.js';
 import { after, type MonotonicMs } from '../../../../core/clock.js';
 import { FollowerProgress } from './follower-progress.js';
 import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.js';
@@ -128,8 +129,7 @@ export class RaftLeader {
     if (rest.length === voters.length) return 'unknown';
     if (rest.length === 0) return 'last';
     if (!this.#mayChange()) return 'busy';
-    this.#context.append('voters', votersToBytes(rest));
-    this.#refreshPeers(now);
+    this.#changeVoters(rest, now);
     return undefined;
   }
 
@@ -160,8 +160,19 @@ export class RaftLeader {
   advance(): void {
     const { log, term, journal } = this.#context;
     const index = this.#majority((peer) => peer.match, journal.stored);
-    if (index > journal.commit && log.termAt(index) === term) journal.commitTo(index);
+    if (index > journal.commit && log.termAt(index) === term) this.#commit(index);
     this.#confirmReads();
+  }
+
+  #commit(index: number): void {
+    const { log, self, journal } = this.#context;
+    let synced = 0;
+    for (const { id } of log.voters) {
+      if ((id === self ? journal.stored : (this.#peers.get(id)?.match ?? 0)) >= index) synced += 1;
+    }
+    invariant(2 * synced > log.voters.length, 'a majority that has synced a committed entry');
+    invariant(log.termAt(index) === this.#context.term, 'that a leader commits an entry of its own term');
+    journal.commitTo(index);
   }
 
   /** The highest value that a majority of the voters has reached. */
@@ -185,6 +196,8 @@ export class RaftLeader {
     const confirmed = this.#confirmedRound();
     const ready = this.#reads.filter(({ round }) => round <= confirmed);
     if (ready.length === 0) return;
+    const { log, journal, term } = this.#context;
+    invariant(log.termAt(journal.commit) === term, 'a commit in this term before a read');
     this.#reads = this.#reads.filter(({ round }) => round > confirmed);
     for (const { id } of ready) this.#context.effects.readReady(id);
   }
@@ -282,7 +295,14 @@ export class RaftLeader {
     if (voter === undefined || voter.id !== peer.id || peer.match < journal.commit || !this.#mayChange()) return;
     if (log.voters.length >= votersMax) return;
     this.#newcomer = undefined;
-    this.#context.append('voters', votersToBytes([...log.voters, voter]));
+    this.#changeVoters([...log.voters, voter], now);
+  }
+
+  #changeVoters(voters: readonly Voter[], now: MonotonicMs): void {
+    const { log, journal, term } = this.#context;
+    invariant(log.votersIndex <= journal.commit, 'one change of the voters at a time');
+    invariant(log.termAt(journal.commit) === term, 'a commit in this term before the voters change');
+    this.#context.append('voters', votersToBytes(voters));
     this.#refreshPeers(now);
   }
 

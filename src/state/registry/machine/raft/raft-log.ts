@@ -1,4 +1,4 @@
-import { assert, must } from '../../../../core/assert.js';
+import { invariant, must } from '../../../../core/assert.js';
 import { findVoters, type RaftEntry, type Voter } from './raft-entry.js';
 
 /** Where a log begins: the last entry that a snapshot contains, and the voters at that place. */
@@ -104,7 +104,7 @@ export class RaftLog {
 
   /** Takes back the entries from an index on, and the voters that they named. */
   cut(from: number): void {
-    assert(from > this.#start.index, 'a cut behind the snapshot');
+    invariant(from > this.#start.index, 'a cut behind the snapshot');
     const removed = this.#entries.splice(from - this.#start.index - 1);
     for (const entry of removed) this.#bytes -= entryBytes(entry);
     this.#sets = this.#sets.filter((set) => set.index < from);

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../core/assert.js';
 import { emptyBytes } from '../../../../core/bytes.js';
 import { after, type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
 import type { Random } from '../../../../core/random.js';
@@ -195,6 +196,7 @@ export class RaftMachine {
 
   /** A snapshot of this voter's own state is stored. Entries that it contains may go, except some for voters that are a little behind. */
   compact(snapshot: RaftSnapshot, keptEntries: number): void {
+    invariant(snapshot.index <= this.commit, 'only committed entries in a snapshot');
     if (snapshot.index <= (this.#snapshot?.index ?? 0)) return;
     this.#snapshot = snapshot;
     this.#log.forget(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - keptEntries));
@@ -294,14 +296,15 @@ export class RaftMachine {
 
   #onVoteAnswer(from: string, answer: VoteAnswer, now: MonotonicMs): void {
     if (!answer.isGranted) return;
+    // No request has left while the vote is written, so an answer then belongs to another one, as after a restore.
     const isWanted = answer.isPreVote
       ? this.#role === 'pre-candidate' && answer.term === this.#term + 1
-      : this.#role === 'candidate';
+      : this.#role === 'candidate' && this.#unsavedVotes === 0;
     if (isWanted) this.#count(from, now);
   }
 
   #onCampaign(from: string, _request: CampaignRequest, now: MonotonicMs): void {
-    if (from === this.#leader && this.#mayLead()) this.#campaign(now, true);
+    if (this.#role === 'follower' && from === this.#leader && this.#mayLead()) this.#campaign(now, true);
   }
 
   /** Asks whether an election would succeed. */
@@ -340,6 +343,8 @@ export class RaftMachine {
   }
 
   #lead(now: MonotonicMs): void {
+    invariant(this.#role === 'candidate', 'that only a candidate becomes the leader');
+    invariant(this.#vote === this.self && this.#unsavedVotes === 0, 'a synced vote of a new leader for itself');
     this.#role = 'leader';
     this.#leader = this.self;
     this.#leading = new RaftLeader(this.#context(), emptyBytes, now);
@@ -384,6 +389,7 @@ export class RaftMachine {
   }
 
   #append(kind: RaftEntry['kind'], data: Uint8Array): number {
+    invariant(this.#role === 'leader', 'that only a leader creates entries');
     this.#journal.write([{ term: this.#term, kind, data }]);
     return this.#log.last;
   }
@@ -404,6 +410,7 @@ export class RaftMachine {
   }
 
   #change(role: RaftRole, leader: string | undefined): void {
+    invariant(this.#leading === undefined, 'that a leader steps down before it takes another role');
     this.#role = role;
     this.#leader = leader;
     this.#following = leader === undefined ? undefined : new RaftFollower(this.#followerContext(leader));
@@ -421,6 +428,8 @@ export class RaftMachine {
 
   /** Term and vote are stored together, and nothing is sent before they are. */
   #setVote(term: number, vote: string): void {
+    invariant(term >= this.#term, 'a term that never decreases');
+    invariant(term > this.#term || this.#vote === '', 'one vote in each term');
     if (term > this.#term) this.#patience.termBegan(this.commit);
     this.#term = term;
     this.#vote = vote;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { emptyBytes } from '../../../../../src/core/bytes.js';
 import { toMonotonicMs } from '../../../../../src/core/clock.js';
-import { SeededRandom } from '../../../../../src/core/random.js';
+import { pickRandom, SeededRandom } from '../../../../../src/core/random.js';
 import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/registry/machine/raft/raft-effects.js';
 import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.js';
 import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.js';
@@ -145,6 +145,72 @@ describe('protocol/raft: known bugs', () => {
     const { machine, receive } = createVoter([command(1), command(1), command(1)]);
     receive('b', append(1, command(1)));
     assert.equal(machine.log.last, 4);
+  });
+
+  it('refuses a leader that contradicts its own entries', () => {
+    const { machine, receive } = createVoter();
+    receive('b', append(2, command(1), command(2)));
+    receive('b', append(2, command(2)));
+    assert.deepEqual([machine.refused, machine.log.last], [1, 3]);
+  });
+
+  it('ignores votes that it has not asked for yet', () => {
+    const { machine, now, receive } = createVoter();
+    machine.tick(now);
+    receive('b', { kind: 'vote-answer', term: 2, isPreVote: true, isGranted: true });
+    for (const from of ['b', 'c']) receive(from, { kind: 'vote-answer', term: 2, isPreVote: false, isGranted: true });
+    assert.equal(machine.role, 'candidate');
+  });
+
+  it('stays the leader if a handover names itself as the sender', () => {
+    const { machine, receive, lead } = createVoter();
+    lead();
+    receive('a', { kind: 'campaign', term: 2 });
+    assert.deepEqual([machine.role, machine.term], ['leader', 2]);
+  });
+
+  it('breaks no invariant, whatever its peers send', () => {
+    const random = new SeededRandom(1);
+    const small = (): number => random.below(6);
+    const flag = (): boolean => random.below(2) === 0;
+    const draw = (term: number): RaftMessage =>
+      pickRandom<RaftMessage>(random, [
+        { kind: 'vote', term, isPreVote: flag(), isTransfer: flag(), lastIndex: small(), lastTerm: small() },
+        { kind: 'vote-answer', term, isPreVote: flag(), isGranted: true },
+        {
+          kind: 'append',
+          term,
+          previousIndex: small(),
+          previousTerm: small(),
+          commit: small(),
+          round: 1,
+          entries: Array.from({ length: small() }, () => command(small())),
+        },
+        { kind: 'append-answer', term, isMatch: flag(), index: small(), previousIndex: small(), round: small() },
+        {
+          kind: 'snapshot',
+          term,
+          lastIndex: small(),
+          lastTerm: small(),
+          voters: three,
+          offset: 0,
+          totalBytes: 0,
+          round: 1,
+          bytes: emptyBytes,
+        },
+        { kind: 'campaign', term },
+      ]);
+    for (let run = 0; run < 2000; run += 1) {
+      const { machine, now, receive, saveVotes, lead } = createVoter();
+      if (flag()) lead();
+      for (let step = 0; step < 30; step += 1) {
+        const { commit, term } = machine;
+        receive(pickRandom(random, three).id, draw(term + Number(small() === 0)));
+        if (small() === 0) saveVotes();
+        if (small() === 0) machine.written(now);
+        assert.ok(commit <= machine.commit && machine.commit <= machine.log.last);
+      }
+    }
   });
 
   it('confirms a read only by answers to a later heartbeat, never by time', () => {
