@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
 
@@ -10,9 +11,28 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   else if (!isSingle) number = Math.min(number, heldByCopies(context, ownership));
   else if (context.settings.copies > 1 && !context.view.isReady) return;
   if (number <= ownership.confirmed || context.isStale) return;
+  assertHeld(ownership, number, isSingle);
   ownership.confirmed = number;
   ownership.progressAt = context.now;
   answerWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
+}
+
+function assertHeld({ stored, strict, followers }: Ownership, number: number, isSingle: boolean): void {
+  invariant(number <= stored, 'a confirmed change on the disk of its owner');
+  if (strict === undefined) {
+    invariant(isSingle || countHolding(followers.values(), number) > 0, 'a confirmed change on a follower');
+    return;
+  }
+  const { listed, proposed = listed } = strict;
+  invariant(listed.length > 0, 'two listed replicas for a strict change');
+  invariant(countHolding(listed, number) === listed.length, 'a strict change on each listed replica');
+  invariant(countHolding(proposed, number) === proposed.length, 'a strict change on each replica of the next list');
+}
+
+function countHolding(followers: readonly Follower[], number: number): number {
+  let count = 0;
+  for (const { held } of followers) if (held >= number) count += 1;
+  return count;
 }
 
 function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void {

@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { confirmChanges, confirmWhenStored, hasAll, isApart, isComplete, isListed } from './confirmations.js';
 import { type History, noHistory } from './history.js';
 import { completes } from './partial-terms.js';
@@ -212,7 +213,9 @@ export class Copies {
   }
 
   /** Lets a node delete its records, once they are safe here. */
-  #dismiss(slot: SlotState, { term }: Ownership, node: string, history: History): void {
+  #dismiss(slot: SlotState, ownership: Ownership, node: string, history: History): void {
+    invariant(!isNeeded(ownership, node), 'that a replica keeps its records while the registry may list it');
+    const { term } = ownership;
     const { effects } = this.#context;
     const attempt = this.#context.nextAttempt();
     effects.whenStored(() => effects.send(node, { kind: 'forget', slot: slot.index, term, attempt, history }));

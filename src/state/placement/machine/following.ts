@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
@@ -15,6 +16,8 @@ export class Followings {
   /** An owner asks this node to keep the replica. The caller has made sure that the term is not too old. */
   begin(slot: SlotState, owner: string, { term, attempt }: { readonly term: Term; readonly attempt: number }): void {
     const { effects, now, limits } = this.#context;
+    invariant(slot.ownership === undefined && slot.question === undefined, 'a follower that neither owns nor asks');
+    invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no owner of an older term than the promised one');
     const known = slot.following;
     const knownAttempt = known !== undefined && compareTerms(known.term, term) === 0 ? known.attempt : 0;
     if (knownAttempt > attempt) return;
@@ -31,7 +34,8 @@ export class Followings {
     const { incoming } = following;
     // What was lost on the way is noticed here. The owner starts again, because no `held` comes.
     if (incoming?.number !== number || !addPiece(this.#context, slot, incoming, message)) return;
-    if (history === undefined || (keep && !history.equals(slot.contents.history))) return;
+    // Only the last piece has a history. One without a term is malformed, because no change could follow it.
+    if (history?.newest === undefined || (keep && !history.equals(slot.contents.history))) return;
     this.#context.replace(
       slot,
       keep
@@ -95,6 +99,7 @@ export class Followings {
 
   #sayHeld(slot: SlotState, following: Following): void {
     const { effects } = this.#context;
+    invariant(following.isLive && slot.ownership === undefined, 'that only a complete follower acknowledges changes');
     const { attempt, owner } = following;
     const { number } = slot.contents;
     effects.whenStored(() => {

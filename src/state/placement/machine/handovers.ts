@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { hasAll, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Handover, Ownership, SlotState } from './slot-state.js';
@@ -98,6 +99,7 @@ export class Handovers {
   }
 
   #begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {
+    invariant(to === undefined || hasAll(ownership, ownership.followers.get(to)), 'a next owner that is in sync');
     ownership.handover = { to, startedAt: this.#context.now, isDrained: false };
     ownership.quietSince = undefined;
     this.#context.effects.drain(slot.index);
@@ -118,6 +120,7 @@ export class Handovers {
 
   #release(slot: SlotState, { waiting, handover }: Ownership, to: string | undefined): void {
     const { effects, now, limits } = this.#context;
+    invariant(to === undefined || waiting.length === 0, 'no unconfirmed change when another node takes the slot');
     slot.ownership = undefined;
     slot.carried = waiting.splice(0);
     slot.askAt = to === undefined ? now : now + limits.backOffMs;

@@ -1,4 +1,4 @@
-import { assert } from '../../../core/assert.js';
+import { invariant } from '../../../core/assert.js';
 import { hasAll, isApart, isComing, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
@@ -31,7 +31,7 @@ export function listReplicas(
       ? { ...entry, isLeased: false }
       : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
   // Any listed replica can take over, also if the answer of the registry is lost.
-  assert(
+  invariant(
     copies.every((one) => hasAll(ownership, one)),
     'that a listed replica has every confirmed change',
   );

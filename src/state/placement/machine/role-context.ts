@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { ClusterView } from './cluster-view.js';
 import type { ReplicaLeases } from './replica-leases.js';
@@ -200,6 +201,7 @@ export class RoleContext {
   }
 
   replace(slot: SlotState, contents: SlotContents): void {
+    invariant(slot.ownership === undefined, 'that the records of an owner are never replaced');
     const old = slot.contents;
     slot.contents = contents;
     slot.partialAt = endsPartial(contents.history) ? (slot.partialAt ?? this.now) : undefined;

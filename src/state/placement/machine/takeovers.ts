@@ -1,4 +1,4 @@
-import { assert } from '../../../core/assert.js';
+import { invariant } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { findAwaitedReplicas } from './awaited-replicas.js';
 import { addPiece } from './following.js';
@@ -35,6 +35,7 @@ export class Takeovers {
 
   /** Asks everybody whether this node may own the slot. */
   begin(slot: SlotState): void {
+    invariant(slot.ownership === undefined, 'that an owner does not ask for its slot');
     const { view, directory, ledger, peers, now } = this.#context;
     const entry = ledger?.entryOf(slot.index);
     const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
@@ -196,7 +197,9 @@ export class Takeovers {
     const { effects, now, limits } = this.#context;
     const { following, index } = slot;
     // The node that asks starts with this promise, so both would serve.
-    assert(slot.ownership === undefined, 'no promise of an owner');
+    invariant(slot.ownership === undefined, 'no promise of an owner');
+    invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no promise for an older term');
+    invariant(!this.#hasOpenLease(), 'no promise while a removed node may have a lease');
     this.stop(slot);
     slot.promised = term;
     slot.givenTo = from;
@@ -271,6 +274,7 @@ export class Takeovers {
 
   /** Everybody has promised. */
   #decide(slot: SlotState, question: Question): void {
+    for (const node of this.#context.view.everyone) invariant(question.promises.has(node), 'a promise of every node');
     if (!this.#isFenced(slot, question)) return;
     const { self, ranking, effects, ledger } = this.#context;
     const sources = this.#choose(slot, question);
@@ -407,9 +411,11 @@ export class Takeovers {
 
 function assertMayStart(slot: SlotState, question: Question): void {
   // A later question or promise has ended this term, and another node may own the slot by now.
-  assert(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
+  invariant(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
+  invariant(compareTerms(slot.promised ?? question.term, question.term) === 0, 'no later promise of a new owner');
+  invariant(slot.following === undefined, 'that a new owner follows no other one');
   // One of the nodes that promised may be the only replica with a confirmed change.
-  assert((question.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
+  invariant((question.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
 }
 
 /** Only damaged replicas of a strict slot differ, and the newest side has the changes of the others. */

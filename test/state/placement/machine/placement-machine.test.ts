@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import { noHistory } from '../../../../src/state/placement/machine/history.js';
 import { endsPartial } from '../../../../src/state/placement/machine/partial-terms.js';
 import { PlacementNet } from './placement-net.js';
 
@@ -10,6 +12,22 @@ describe('placement of keys', () => {
       net.until(() => net.isCalm),
       'calm',
     );
+  });
+
+  it('keeps a replica if its owner sends records without a term', () => {
+    const net = new PlacementNet(1, 1);
+    const roles = ['a', 'b'].map((name) => net.start(name).role);
+    assert.ok(net.until(() => net.isCalm));
+    const role = must(
+      roles.find(({ context }) => context.slots[0]?.following !== undefined),
+      'a follower',
+    );
+    const slot = must(role.context.slots[0], 'a slot');
+    const { contents } = slot;
+    const { owner, attempt } = must(slot.following, 'an owner');
+    const piece = { slot: 0, attempt, index: 0, number: 0, records: [], unchanged: [], keep: false };
+    role.receive(owner, { kind: 'records', ...piece, history: noHistory }, net.simulator.now());
+    assert.equal(slot.contents, contents);
   });
 
   it('asks for many slots in small steps that follow each other at once', () => {
