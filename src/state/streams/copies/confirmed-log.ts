@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { readField } from '../../../core/errors.js';
 import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
@@ -49,7 +50,9 @@ export class ConfirmedLog extends OwnLog {
       throw error;
     }
     if (this.#turn?.local === local) this.#turn = undefined;
-    await this.#confirmations.wait(super.end, 0);
+    const end = super.end;
+    await this.#confirmations.wait(end, 0);
+    invariant(end <= this.#confirmations.next, 'a receipt only for confirmed records');
   }
 }
 

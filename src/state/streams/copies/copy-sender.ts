@@ -1,12 +1,19 @@
+import { invariant } from '../../../core/assert.js';
+import { ClusterError } from '../../../core/errors.js';
 import type { NodeId } from '../../../core/ids.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
-import type { LogReader } from '../../../io/storage/log.js';
+import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { readStreamState } from '../opening/stream-rows.js';
 import type { ConfirmedState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CopyStart } from './copy-peer.js';
 import type { HeldStream } from './held-stream.js';
+
+/** How far a follower can be. A full disk may delete a file before its sync has ended, and the follower then skips to `first`. */
+export function sendableEnd({ first, end }: Log): number {
+  return Math.max(first, end);
+}
 
 /** One session in which a leader sends its stream to another node. After an error it is not used again. */
 export class CopySender {
@@ -48,6 +55,10 @@ export class CopySender {
     const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
     const start = await this.#parts.peer(this.node.name).open(format === 1 ? request : { ...request, format });
+    // It would count for the receipts of records that it has never got.
+    if (start.next > sendableEnd(this.#held.log)) {
+      throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
+    }
     this.next = start.next;
     return start;
   }
@@ -57,6 +68,8 @@ export class CopySender {
     const { log, repairs } = this.#held;
     // `end` covers only stored records. So a follower that has more proves that the disk of this leader has lost some.
     const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
+    const next = batches.at(-1)?.next ?? this.next;
+    invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
     // A term that only a follower has would give two identities to the same records.
     for (let stored = this.#terms; stored !== this.#held.row.terms;) {
       stored = this.#held.row.terms;
@@ -77,7 +90,7 @@ export class CopySender {
       terms: terms === this.#terms ? undefined : terms,
       confirmed: confirmed === this.#confirmed ? undefined : confirmed,
     });
-    this.next = batches.at(-1)?.next ?? this.next;
+    this.next = next;
     this.revision = revision;
     this.#terms = terms;
     this.#confirmed = confirmed;

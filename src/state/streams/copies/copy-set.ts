@@ -1,5 +1,5 @@
 import { isFileStream } from '../../../cluster/access/system-names.js';
-import { assert, must } from '../../../core/assert.js';
+import { invariant, must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LogFields } from '../../../core/logger.js';
 import type { PartitionMove } from '../machine/partition-moves.js';
@@ -11,7 +11,7 @@ import type { ConfirmedState } from './confirmed-state.js';
 import { CopyChoice } from './copy-choice.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CopyStart } from './copy-peer.js';
-import { CopySender } from './copy-sender.js';
+import { CopySender, sendableEnd } from './copy-sender.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { LeaderWishes } from './leader-wishes.js';
@@ -71,6 +71,8 @@ export class CopySet {
   readonly #copies = new Map<string, Copy>();
   /** What the term and the registry got last. Not set while they may name a follower that is gone. */
   #agreed: readonly Copy[] | undefined;
+  /** The followers of the last change that has begun. */
+  #proposed: readonly Copy[] = [];
   /** A later change has begun, and may have been stored. */
   #isInDoubt = false;
   #isAlone = false;
@@ -313,6 +315,7 @@ export class CopySet {
   }
 
   async #run(copy: Copy): Promise<void> {
+    invariant(!copy.isSending, 'one update in flight for each follower');
     copy.isSending = true;
     try {
       copy.start ??= await copy.sender.open();
@@ -431,6 +434,7 @@ export class CopySet {
 
   /** One change of the term and the list at a time. */
   async #agree(change: () => Promise<void>): Promise<void> {
+    invariant(!this.#isAgreeing, 'one change of the list at a time');
     this.#isAgreeing = true;
     try {
       await change();
@@ -447,9 +451,10 @@ export class CopySet {
     const { held, strict, firstTerm, onChange } = this.#leader;
     const { self, logger } = this.#parts;
     const isWhole = ({ sender }: Copy): boolean => sender.next >= this.#leader.confirmations.next;
-    assert(kept.every(isWhole), 'a listed copy has every confirmed record');
+    invariant(kept.every(isWhole), 'a listed copy has every confirmed record');
     // From now on the registry may list each of them, whatever it answers.
     this.#isInDoubt = true;
+    this.#proposed = kept;
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const copies = kept.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
     const replicas = [{ name: self, holder: held.row.holder, run: held.run }, ...copies];
@@ -523,14 +528,24 @@ export class CopySet {
       count += 1;
     }
     // Without a follower `next` has no bound, and would confirm all later records.
-    assert(count > 1, 'that the agreed followers are among the copies');
+    invariant(count > 1, 'that the agreed followers are among the copies');
+    this.#assertHeld(this.#agreed, next);
+    this.#assertHeld(this.#proposed, next);
     this.#confirmUpTo(next, revision, count);
+  }
+
+  #assertHeld(listed: readonly Copy[], next: number): void {
+    for (const copy of listed) {
+      invariant(this.#has(copy), 'no receipt after the session of a listed follower has ended');
+      invariant(copy.sender.next >= next, 'a confirmed record on each follower that may be listed');
+    }
   }
 
   #confirmUpTo(next: number, revision: number, copies: number): void {
     const { held, confirmations, strict } = this.#leader;
     // Only a listed follower can tell a successor of this receipt.
-    assert(copies > 1 || strict === undefined, 'two disks for a receipt of a strict stream');
+    invariant(copies > 1 || strict === undefined, 'two disks for a receipt of a strict stream');
+    invariant(next <= sendableEnd(held.log), 'a confirmed record on the disk of the leader');
     held.keepFrom(Math.max(next, confirmations.next));
     confirmations.confirm(next, revision, copies);
   }

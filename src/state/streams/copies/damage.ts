@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
@@ -90,6 +91,7 @@ export class MendingReader implements LogReader {
     // The reader was closed meanwhile.
     if (this.#waiting !== waiting) return [];
     const first = batches.at(-1)?.next ?? damage.first;
+    invariant(first <= damage.next, 'that a repair replaces only damaged records');
     this.#waiting = waiting.slice(1);
     if (first < damage.next) this.#waiting = [damageAt({ first, next: damage.next }), ...this.#waiting];
     return batches;

@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { isFileStream } from '../../../cluster/access/system-names.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
@@ -299,6 +300,7 @@ export class HeldStream {
         const kept = known.filter(({ first }) => first < from);
         await this.save({ repairs: kept.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })) });
       }
+      invariant(this.#row.repairs?.some(({ next }) => next > from) !== true, 'no repair of a record that is cut');
       await log.cutEnd(from);
     } finally {
       this.released = 0;

@@ -177,7 +177,8 @@ export class Repairs {
     const { stream, id } = this.#stream.row;
     const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...damage });
     // From the fork on, the same sequences stand for other records.
-    return batchesBefore(batches, findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history));
+    const fork = findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history);
+    return batchesBefore(batches, Math.min(fork, damage.next));
   }
 
   async #store(log: Log, first: number, batches: readonly RecordBatch[]): Promise<readonly RecordBatch[]> {

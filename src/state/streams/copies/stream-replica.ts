@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
@@ -195,6 +196,7 @@ export class StreamReplica {
       const session = this.#session;
       // A deposed leader has an earlier session, and must not get a confirmation.
       if (session?.id !== update.session || this.#held.lacksFiles) throw this.#refusal();
+      invariant(this.#leader === undefined, 'that a leader takes no update of another one');
       await this.#held.apply(update, session.isNew);
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
       session.isNew = false;
@@ -350,6 +352,7 @@ export class StreamReplica {
 
   /** For a node that has lost files or is not needed. It may have records that the replicas cannot read, so these check them first. */
   async #giveUpFiles(leader: string, status: LeaderStatus): Promise<void> {
+    invariant(this.#leader === undefined, 'that a leader keeps its files');
     const term = status.terms.at(-1)?.id;
     if (this.#held.lacksFiles) {
       this.#session = undefined;
@@ -412,6 +415,7 @@ export class StreamReplica {
   }
 
   async #takeOver(succession?: Succession): Promise<void> {
+    invariant(this.#leader?.confirmations.isEnded !== false, 'that a leadership ends before the next one begins');
     const { self, newId, logger } = this.#parts;
     const held = this.#held;
     this.#session = undefined;
@@ -429,6 +433,7 @@ export class StreamReplica {
     held.noteTakeOver();
     this.#hasDiskFailed = false;
     this.#endVacancy();
+    invariant(this.#session === undefined, 'no session of an earlier leader after a takeover');
     this.#leader = new ReplicatedLeader(held, term, this.#strict, this.#parts);
     await this.#leader.start(this.#standby);
     logger.info('this node is the leader of a stream now', { stream: this.row.stream, term: number });
@@ -473,6 +478,7 @@ export class StreamReplica {
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
+    invariant(this.#leader === undefined, 'that a leader never cuts its log');
     const handover = { home: leader, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
     if (await giveUpTail(this.#held, handover, this.#parts)) return status;
     await this.#delete();

@@ -1,3 +1,4 @@
+import { invariant } from '../../../core/assert.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
@@ -109,6 +110,8 @@ export class StrictEntry {
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
+    const isSuccessor = entry !== undefined && succession !== undefined;
+    invariant(!isSuccessor || isListed || lost.length > 0, 'a listed successor, unless replicas are declared lost');
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
     const base = entry === undefined ? last : (entry.base ?? 0);

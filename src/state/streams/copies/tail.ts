@@ -1,4 +1,5 @@
 /** The tail of a replica is the records at its end that the leader does not have. */
+import { invariant } from '../../../core/assert.js';
 import { syncOf } from '../keeping.js';
 import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
@@ -39,7 +40,9 @@ export async function giveUpTail(held: HeldStream, handover: Handover, parts: Co
   const { home: leader, status, fork, own, strict } = handover;
   const tail = judgeTail(held.row, own, status, fork);
   // Without `strict` both sides of a partition give receipts, so the leader must have such a tail before it is cut.
-  if (tail !== 'unconfirmed') await handIn(held, handover, parts);
+  if (tail === 'unconfirmed') {
+    invariant(fork >= findConfirmedEnd(own, held.row.confirmed), 'that no confirmed record is taken back');
+  } else await handIn(held, handover, parts);
   // A record that is taken back may have replaced an older one of its topic. Only a new replica brings that back.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
     // The registry may still list this replica. After a crash, a part of its files must not count as the whole stream.
