@@ -203,11 +203,14 @@ export class NodeStreams implements Streams {
     }
     const fields = listOtherFields(kept, given).join(', ');
     if (fields === '' || (partitionOf(known)?.index ?? 0) > 0) return;
-    logger.warn('a stream keeps other values than this program defines: call streams.update to change them', {
-      stream: name,
-      fields,
-      definition: textOf(toShown(kept)),
-    });
+    logger.warn(
+      'a stream keeps other values than this program defines: call streams.update to change them, or define it with { exact: true }',
+      {
+        stream: name,
+        fields,
+        definition: textOf(toShown(kept)),
+      },
+    );
   }
 
   /** Like `define` with `exact`, but changes nothing. Resolves with false if the stream exists with other values of `copies` or `strict`. New partitions get `keyAfter`. */
