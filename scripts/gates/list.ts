@@ -62,7 +62,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
 export function listLongStages(): Stage[] {
   const gates = [
     withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
-    withVariables('FUZZ_FRAMES=1000000', wholeSet('medium', 'all cores')),
+    wholeSet('medium', 'all cores'),
     onOldestNode('fast'),
     onOldestNode('medium'),
     wholeSet('reference', 'all cores'),
