@@ -3,7 +3,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { PayloadView } from '../../core/payload-view.js';
 
 /** The compiler compares a plain callback in one direction only, and would then refuse a program's own links in place of those of a node. */
-type Bivariant<Callback> = Callback & object;
+type Bivariant<Callback> = Callback & Record<never, never>;
 
 /**
  * The links of this node: one connection to each peer, over which all data between nodes travels. A link carries RSocket streams. Users

@@ -1,5 +1,5 @@
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { PayloadView, type ReleasableView } from '../../../core/payload-view.js';
+import { PayloadView } from '../../../core/payload-view.js';
 import { Assemblies } from './assemblies.js';
 import type { Assembly } from './assembly.js';
 import * as frame from './frame.js';
@@ -27,7 +27,7 @@ export class JoinedFrames {
   readonly #options: EngineOptions;
   readonly #unfinished = new Map<number, Unfinished>();
   readonly #dropped = new BoundedMap<number, true>(droppedMax);
-  readonly #view = new PayloadView() as ReleasableView;
+  readonly #view = new PayloadView();
 
   constructor(options: EngineOptions, pool: SlabPool) {
     this.#options = options;
@@ -80,7 +80,7 @@ export class JoinedFrames {
       this.#unfinished.set(id, one);
     }
     const result = this.#assemblies.add(one, flags, this.#view.set(bytes, start, dataStart, bytes.length));
-    this.#view.release();
+    this.#view.release?.();
     if (result !== 'added') return result;
     if (follows) return undefined;
     this.#unfinished.delete(id);

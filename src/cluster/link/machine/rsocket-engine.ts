@@ -25,7 +25,7 @@
  */
 import { emptyBytes } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
-import { PayloadView, type ReleasableView } from '../../../core/payload-view.js';
+import { PayloadView } from '../../../core/payload-view.js';
 import { textToBytes } from '../../../core/text.js';
 import { finishNow, type Sliced } from '../../../core/time/slices.js';
 import type { Link, LinkEnd, Stream, StreamRequest, StreamSink } from '../api.js';
@@ -47,7 +47,7 @@ import { Streams } from './streams.js';
 /** The state machine of one connection. */
 export class RsocketEngine implements IncomingHost, ConnectionHost, PendingRequestHost {
   readonly link: Link;
-  readonly view: ReleasableView = new PayloadView() as ReleasableView;
+  readonly view: PayloadView = new PayloadView();
   readonly counters: RsocketCounters = newCounters();
   /** The format of metadata in the peer's requests. Scalebus nodes and guests use `scalebus`, other clients `composite`. */
   metadataForm: 'scalebus' | 'composite' = 'scalebus';
@@ -140,7 +140,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.view.chunkNumber += 1;
     this.#reader.read(bytes, this);
     this.view.chunk = undefined;
-    this.view.release();
+    this.view.release?.();
   }
 
   /**
