@@ -273,6 +273,7 @@ async function typeCommands(commandLine: Product, nodes: Product, folder: string
       const lines = (exitCode === 0 ? out : errors)
         .split('\n')
         .filter((text) => /^[[{"\d]/.test(text))
+        .map((text) => text.replaceAll(`"${nodes.packageVersion}"`, '"the version of the nodes"'))
         // Built-in services come in the order of their start. They have a record of their own.
         .filter((text) => line !== 'services' || !text.includes('"scalebus.'));
       session.push({
