@@ -47,6 +47,7 @@ describe('the reference installation, under load', function production() {
   async function checkHealthy(): Promise<void> {
     await installation.checkNothingLost();
     await machines.type('until npx scalebus status --check; do sleep 2; done');
+    assert.equal(machines.log.match(/.*(?:TypeError|\bExpected ).*/g), null, 'no node has logged a failed assertion');
   }
 
   it('starts with the previous release, and delivers each report to all its destinations', async () => {
