@@ -433,6 +433,7 @@ export class StreamReplica {
     held.noteTakeOver();
     this.#hasDiskFailed = false;
     this.#endVacancy();
+    // oxlint-disable-next-line typescript/no-unnecessary-condition -- the compiler ignores what can run during the awaits
     invariant(this.#session === undefined, 'no session of an earlier leader after a takeover');
     this.#leader = new ReplicatedLeader(held, term, this.#strict, this.#parts);
     await this.#leader.start(this.#standby);

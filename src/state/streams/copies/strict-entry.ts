@@ -110,8 +110,7 @@ export class StrictEntry {
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
-    const isSuccessor = entry !== undefined && succession !== undefined;
-    invariant(!isSuccessor || isListed || lost.length > 0, 'a listed successor, unless replicas are declared lost');
+    assertListed(replica, entry, succession, lost);
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
     const base = entry === undefined ? last : (entry.base ?? 0);
@@ -456,4 +455,14 @@ function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nod
 
 function isEntry(entry: unknown): entry is Entry {
   return typeof entry === 'object' && entry !== null && 'format' in entry && entry.format === 1;
+}
+
+function assertListed(
+  replica: string,
+  entry: Entry | undefined,
+  succession: Succession | undefined,
+  lost: readonly string[],
+): void {
+  if (entry === undefined || succession === undefined || lost.length > 0) return;
+  invariant(entry.holders.includes(replica), 'a listed successor, unless replicas are declared lost');
 }

@@ -24,8 +24,9 @@ describe('testing/registry/raft-scenario', function raftScenario() {
       additions: 8,
       removals: 8,
     };
-    for (const [name, count] of Object.entries(least))
+    for (const [name, count] of Object.entries(least)) {
       assert.ok((totals[name] ?? 0) >= count, `${totals[name]} ${name}`);
+    }
   });
 
   it('runs one seed the same way twice, and another seed differently', () => {
