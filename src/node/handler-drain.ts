@@ -115,9 +115,12 @@ export class HandlerDrain {
     } finally {
       cancelTimer();
     }
+    streams.endIdle(isRemote);
+    // Only the sources of ended streams close first. Active streams go on beside the handover, so the two waits do not add up.
+    await this.#closeStreams(() => false);
+    await this.#await(features.handOver(this.#leftMs));
     await this.#awaitStreams(isRemote);
     await this.#closeStreams(isRemote);
-    await this.#await(features.handOver(this.#leftMs));
     await this.#wait(() => this.#locks === 0, graceEndsAt - clock.now());
   }
 
@@ -158,7 +161,7 @@ export class HandlerDrain {
     return calls.countLate() === 0 && [...consumers.all].every(({ openCount }) => openCount === 0);
   }
 
-  /** This wait takes nothing from `leftMs`, or an endless stream would leave no time for the handlers and objects that come after it. */
+  /** This wait takes nothing from `leftMs`, or an endless stream would leave no time for the handlers that the modules start when they stop. */
   async #awaitStreams(isChosen: (stream: OpenStream) => boolean): Promise<void> {
     const streams = this.#streams;
     if (streams === undefined) return;

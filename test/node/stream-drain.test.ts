@@ -99,6 +99,19 @@ describe('the streaming calls of a node that stops', () => {
     assert.deepEqual(await stopDuring(read({ count: 2, pauseMs: 10_000 })), [2, 20]);
   });
 
+  it('hands its objects over while an endless stream still runs', async () => {
+    await start({ drain: '30s' });
+    const order = { state: {}, methods: { read: () => 1 } };
+    await cluster.settle(Promise.all([caller, server].map((node) => node.objects.define('order', order))));
+    const placement = await server.parts.placement();
+    const owned = (): number => placement.info()[0]?.owned ?? 0;
+    await cluster.pass(5000);
+    assert.notEqual(owned(), 0);
+    const later = pause(10_000).then(owned);
+    await stopDuring(read({ count: 1000, pauseMs: 200 }));
+    assert.equal(await later, 0);
+  });
+
   it('leaves time for the `finally` of an endless stream, and for later handlers', async () => {
     await start({ drain: '30s' });
     const steps: string[] = [];

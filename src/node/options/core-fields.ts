@@ -230,7 +230,7 @@ export const processFields = fields({
   awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
   awakeMaxUs: count({ least: 0, most: awakeUsMax }),
-  /** Time that `stop()` gives running calls and handlers to finish. It must be shorter than the time after which your process manager kills. */
+  /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
   /**
    * Time without an item after which `stop()` ends a streaming call that has no deadline. Give the value of `drain` if an export may pause
