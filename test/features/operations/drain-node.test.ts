@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
+import { ClusterError, type ErrorCode } from '../../../src/core/errors.js';
 import { drainNode } from '../../../src/features/operations/commands/drain-node.js';
 import type { GuestWork } from '../../../src/host/commands/command.js';
 
@@ -31,7 +32,7 @@ describe('the command drain', () => {
 });
 
 /** Answers as the nodes `a` and `b` of 0.2.0 do. Each leads a partition of the stream `s`, and that of `b` has the given follower. */
-function createOldCluster(follower: string | undefined) {
+function createOldCluster(follower: string | undefined, failures: ErrorCode[] = []) {
   const requests: unknown[] = [];
   const definition = { copies: 2 };
   const partitions = [
@@ -43,12 +44,20 @@ function createOldCluster(follower: string | undefined) {
     members: async () => (requests.length > 0 ? ['a'] : ['a', 'b']).map((name) => ({ name, status: 'alive' })),
     instances: async () => [{ node: 'a' }, { node: 'b' }],
     async invoke(_service: string, method: string, input: unknown, { node }: { node: string }): Promise<unknown> {
+      const failure = failures.shift();
+      if (failure !== undefined) throw new ClusterError(failure, 'as planned');
       if (method === 'list') return [{ name: 's', home: 'a', definition, partitions }];
       if (method === 'drain') return requests.push(input);
       return { storage: 'folder', unsettled: node === 'a' ? ['stream s lacks an in-sync replica'] : [] };
     },
   };
-  const work = { guest, pause: setImmediate, print: () => undefined, timeoutMs: 2000 } as unknown as GuestWork;
+  const work = {
+    guest,
+    terminal: { note: () => undefined },
+    pause: setImmediate,
+    print: () => undefined,
+    timeoutMs: 2000,
+  } as unknown as GuestWork;
   return { requests, work };
 }
 
@@ -57,6 +66,17 @@ describe('the command drain, for a node of 0.2.0 in a cluster with partitions', 
     const { requests, work } = createOldCluster('a');
     await drainNode(work, 'b', 60_000);
     assert.deepEqual(requests, [{ waitMs: 0 }]);
+  });
+
+  it('asks a busy node again, and leaves the checks to the node if its login may not ask', async () => {
+    for (const [failure, waitMs] of [
+      ['deadline-exceeded', 0],
+      ['unauthorized', 60_000],
+    ] as const) {
+      const { requests, work } = createOldCluster('a', [failure]);
+      await drainNode(work, 'b', 60_000);
+      assert.deepEqual(requests, [{ waitMs }]);
+    }
   });
 
   it('keeps the node running while a partition lacks a replica that no node reports', async () => {

@@ -42,28 +42,34 @@ async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string
 }
 
 async function requestDrain(work: GuestWork, name: string, waitMs: number): Promise<void> {
-  const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name));
-  if (waitsHere) await awaitSafeStop(work, name, waitMs);
+  const clock = new NodeClock();
+  const untilMs = clock.now() + waitMs;
+  const leftMs = (): number => untilMs - clock.now();
+  const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name, leftMs));
+  if (waitsHere) await awaitSafeStop(work, name, leftMs);
   const request = { waitMs: waitsHere ? 0 : waitMs };
   await operate(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
 }
 
-/** If that cannot be found out, as with a login that may not list streams, the node makes its own checks. */
-async function misjudgesPartitions({ guest, terminal }: GuestWork, name: string): Promise<boolean> {
-  try {
-    return (await askCondition(guest, name)).isCorrected;
-  } catch (error) {
-    terminal.note(`${name} checks the replicas itself, because this command cannot: ${errorText(error)}`);
-    return false;
+/** A busy node is asked again. With a login that may not list streams, the node makes its own checks. */
+async function misjudgesPartitions({ guest, pause }: GuestWork, name: string, leftMs: () => number): Promise<boolean> {
+  for (;;) {
+    try {
+      return (await askCondition(guest, name)).isCorrected;
+    } catch (error) {
+      if (readField(error, 'code') === 'unauthorized') return false;
+      if (leftMs() <= 0) throw error;
+    }
+    await pause(checkEveryMs);
   }
 }
 
 /** Makes the checks of a drain for a node of 0.2.0, whose own checks never pass in a cluster with partitions. */
-async function awaitSafeStop({ guest, pause }: GuestWork, name: string, waitMs: number): Promise<void> {
-  const clock = new NodeClock();
-  const untilMs = clock.now() + waitMs;
+async function awaitSafeStop({ guest, pause, terminal }: GuestWork, name: string, leftMs: () => number): Promise<void> {
+  // Only a node can claim the next turn, so two such commands could pass their checks at the same moment.
+  terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
   for (let reasons = await describeWait(guest, name); reasons !== ''; reasons = await describeWait(guest, name)) {
-    if (clock.now() >= untilMs) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
+    if (leftMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
     await pause(checkEveryMs);
   }
 }
