@@ -26,7 +26,7 @@ export interface TrialInput {
   readonly answers: Readonly<Record<string, string>>;
 }
 
-/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed, or if a rule could judge none of its events. */
+/** Runs rule files on given events, without a cluster. It ends with exit code 1 if an event or an action failed, or if every event of a rule lacks a field that it needs. */
 export async function tryRules(
   work: Work,
   input: TrialInput,
@@ -78,7 +78,7 @@ function printEnd({ print, terminal }: Work, { faults, rules, lacking }: TrialEn
   }
   for (const name of lacking) {
     terminal.note(
-      `rule ${name} could judge none of its events, because each lacks a field that it needs; check the names, or add an event that has the fields`,
+      `every event lacks a field that rule ${name} needs; check the names, or add an event that has the fields`,
     );
   }
   if (lacking.length > 0 || rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {
