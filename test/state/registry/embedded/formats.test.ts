@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { must } from '../../../../src/core/assert.js';
+import { commitRecord } from '../../../../src/state/registry/embedded/voter-records.js';
 import { type ClusterNode, createNode } from '../../../../src/index.js';
 
 describe('registry/embedded: files of format 1', function formats() {
@@ -26,6 +28,23 @@ describe('registry/embedded: files of format 1', function formats() {
       { path: '/config/a', value: 'in the snapshot', revision: 1, created: 1 },
       { path: '/config/ä', value: 'in the log', revision: 3, created: 2 },
     ]);
+  });
+
+  it('takes a commit beyond the last entry for damage, and not for a broken invariant', async () => {
+    // A node that is no voter changes a copy of the log.
+    const other = createNode({ port: 0, seeds: [], data: join(data, 'other') });
+    await other.start();
+    const [own, copy] = [join(data, 'logs/registry-0'), join(data, 'other/logs/registry-0')];
+    try {
+      cpSync(own, copy, { recursive: true });
+      const log = await must(other.parts.storage, 'a data folder').logs.open('registry-0', { durability: 'synced' });
+      log.append(commitRecord(1000));
+      await log.stored();
+    } finally {
+      await other.stop();
+    }
+    cpSync(copy, own, { recursive: true });
+    await assert.rejects(node.start(), /damaged.*committed entries are missing/);
   });
 
   it('notices that the log is gone', async () => {
