@@ -14,7 +14,10 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
   [/^postgres-current$/, 'conda POSTGRES_CURRENT postgresql bin'],
   [/./, 'apt iproute2 e2fsprogs curl openssl'],
   // These are small, and the tests of many guides use them.
-  [/^(?:package|servers|downloads|bench)\b/, 'apt mosquitto mosquitto-clients python3-paho-mqtt netcat-openbsd socat'],
+  [
+    /^(?:package|servers|downloads|bench|processes)\b/,
+    'apt mosquitto mosquitto-clients python3-paho-mqtt netcat-openbsd socat',
+  ],
   [/^downloads\/(?:java|bridge-)|^bench$/, 'apt default-jdk-headless maven'],
   [/^servers\/registry-|^bench$/, 'apt zookeeper etcd-server'],
   [/^servers\/.*(?:databases|sql|registry-)|^bench$/, 'apt mariadb-server'],

@@ -45,12 +45,10 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
     wholeSet('medium', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('reference', 'all cores'),
-    wholeSet('package', 'internet'),
+    withPreviousRelease(wholeSet('package', 'internet')),
     ...(changed === undefined || changed.some((path) => sourcesOfSite.test(path)) ? [site] : []),
     ...eachFile('downloads', 'internet', isAffected),
-    ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map((gate) =>
-      withVariables('SCALEBUS_RELEASES=previous', gate),
-    ),
+    ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map(withPreviousRelease),
     ...eachFile('servers', 'loopback', isAffected),
     ...listSlowGates().filter(({ name }) => name === 'slow/state'),
     seeds('one-each', '--seeds 1'),
@@ -102,6 +100,10 @@ function listFirstStage(): Stage {
 
 function check(name: string, command: string): Gate {
   return { name, command, needs: 'core', limitSeconds: 600 };
+}
+
+function withPreviousRelease(gate: Gate): Gate {
+  return withVariables('SCALEBUS_RELEASES=previous', gate);
 }
 
 /** A test either builds no release, or follows `SCALEBUS_RELEASES`, or is about one older release. */

@@ -3,14 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findObstacle, type Release, todayFolder, unpackRelease } from './history.js';
+import { findObstacle, type Release, selectBuilds, todayFolder, unpackRelease } from './history.js';
 import { skipBecause } from '../servers/needs.js';
 
 /** Where the builds of releases are kept. */
 export const releaseCache: string = join(todayFolder, 'node_modules/.cache/scalebus');
 
-/** Skips the tests of a suite, and says why, if the release is not in this clone. */
+/** Skips the tests of a suite, and says why, if the release is not in this clone, or this run does not build it. */
 export function needRelease(context: Mocha.Context, release: Release): void {
+  if (selectBuilds([release]).length === 0) skipBecause(context, `SCALEBUS_RELEASES leaves out ${release}`);
   const obstacle = findObstacle(release);
   if (obstacle !== undefined) skipBecause(context, obstacle);
 }

@@ -64,10 +64,10 @@ describe('the gates', () => {
   it('of CI build only the previous release', () => {
     const gates = listCiStages([])
       .flatMap((stage) => stage.gates)
-      .filter(({ name }) => name.startsWith('compatibility/'));
+      .filter(({ name }) => /^(?:compatibility|package)/.test(name));
     assert.ok(gates.every(({ command }) => command.startsWith('SCALEBUS_RELEASES=previous ')));
     const has = (name: string): boolean => gates.some((gate) => gate.name === `compatibility/${name}`);
-    assert.deepEqual(['data-folders', 'offers', 'one-cluster', 'zones'].map(has), [true, true, false, false]);
+    assert.deepEqual(['data-folders', 'offers', 'jobs', 'zones'].map(has), [true, true, false, false]);
   });
 
   it('get only the servers that they need', () => {
