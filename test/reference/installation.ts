@@ -38,7 +38,7 @@ const ofOperator = (report: Report): boolean => !ofTenant(report);
 const isFifth = (report: Report): boolean => ofOperator(report) && report.n % 5 === 0;
 
 /**
- * The cluster of *Run in production* with everything on: TLS on all ports, the resources of `resources.yaml`, the consumer and the job of
+ * The cluster of docs/guide/production.md with everything on: TLS on all ports, the resources of `resources.yaml`, the consumer and the job of
  * `back-end.js`, and MQTT clients that report all the time. A test does something to its `machines`, and then calls `checkNothingLost`.
  */
 export class Installation {

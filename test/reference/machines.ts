@@ -93,7 +93,7 @@ export class Machines {
     const env = { ...this.env, SCALEBUS_TLS_CERT: `${name}.pem`, SCALEBUS_TLS_KEY: `${name}.key` };
     const variables = Object.entries(env).map(([key, value]) => `${key}=${quote(value)}`);
     const script = this.#toLocal(`set -e; export ${variables.join(' ')}\n${lines}`, name);
-    return this.folder.start(script.replaceAll(/npx scalebus(?:@\S+)?/g, command));
+    return this.folder.start(script.replaceAll('npx scalebus', command));
   }
 
   #toLocal(text: string, name: MachineName): string {

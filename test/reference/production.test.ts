@@ -1,4 +1,4 @@
-/** The procedures of *Run in production*, with the commands as printed. Each test goes on with the cluster that the one before has left. */
+/** The procedures of docs/guide/production.md, with the commands as printed. Each test goes on with the cluster that the one before has left. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,8 +34,8 @@ describe('the reference installation, under load', function production() {
   after(() => stop());
 
   /** The guide prints its commands for the node `a`. */
-  async function drain(name: MachineName, block = 'drain'): Promise<void> {
-    assert.equal(await machines.type(guideBlock(block).replace(/ a$/, ` ${name}`)), `drained ${name}\n`);
+  async function drain(name: MachineName): Promise<void> {
+    assert.equal(await machines.type(guideBlock('drain').replace(/ a$/, ` ${name}`)), `drained ${name}\n`);
     assert.equal(await machines.node(name).exit(waitMs), 0);
   }
 
@@ -57,7 +57,7 @@ describe('the reference installation, under load', function production() {
 
   it('upgrades node by node, and serves the devices while each node is away', async () => {
     for (const name of firstNodes) {
-      await drain(name, 'drain-0.2.0');
+      await drain(name);
       await installation.untilDevicesProceed();
       await start(name);
     }
@@ -94,7 +94,7 @@ describe('the reference installation, under load', function production() {
     for (const name of firstNodes) machines.node(name).kill('SIGTERM');
     for (const name of firstNodes) {
       assert.equal(await machines.node(name).exit(waitMs), 0);
-      await machines.type(guideBlock('restore').replace('monday/a', `monday/${name}`), name);
+      await machines.type(guideBlock('restore').replaceAll(/\ba\b/g, name), name);
     }
     installation.giveUp(since(saved));
     await start(...firstNodes);
