@@ -70,6 +70,8 @@ export class DryRun {
       mayHold: () => real.mayHold(),
       findMute: real.findMute,
       worked: real.worked,
+      // An ignored event changes nothing, so no real run follows.
+      ignored: real.ignored,
     };
     this.#machine = new RuleMachine(plan, effects);
   }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { readField } from '../../../../src/core/errors.js';
+import { silentLogger } from '../../../../src/core/logger.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
@@ -13,9 +14,11 @@ const alarm = `${head}alarm: { raise: value > 80 }`;
 
 /** The node `b` owns the key of `device`. */
 async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost> = {}, keysMax?: number) {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (line: string) => void warnings.push(line) };
   const rules = new SimRules(1, names, {
     rules: (clock) => textToRules(text, clock, steps),
-    node: withCopies(names),
+    node: { ...withCopies(names), logger },
     host,
     keysMax,
   });
@@ -46,7 +49,7 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
   };
   const sum = (counter: 'in' | 'matched' | 'held' | 'filtered' | 'out'): number =>
     names.reduce((all, name) => all + (rules.runner(name).stats()[0]?.counters[counter] ?? 0), 0);
-  return { rules, cluster, device, report, countSyncs, sum };
+  return { rules, cluster, device, report, countSyncs, sum, warnings };
 }
 
 describe('a report that changes nothing in a rule', function () {
@@ -60,6 +63,13 @@ describe('a report that changes nothing in a rule', function () {
     assert.ok(await report('c', 20));
     assert.equal(await countSyncs(22), 0);
     assert.deepEqual([sum('in'), sum('matched'), sum('held'), sum('out')], [11, 11, 9, 2]);
+  });
+
+  it('names ifMissing if it would clear the alarm with that option', async () => {
+    const { report, countSyncs, warnings } = await start(`${head}alarm: { raise: value.error == 1 }`);
+    assert.ok(await report('a', { error: 1 }, 400));
+    assert.equal(await countSyncs({ error: null }), 0);
+    assert.equal(warnings.filter((line) => line.includes('ifMissing')).length, 1);
   });
 
   it('is stored nowhere if it equals the previous one @slow', async () => {
