@@ -160,6 +160,15 @@ export const steps = {
     });
   }
 
+  it('names a field of clear that no event has, if the alarm stays active', async () => {
+    const tryClear = (field: string): Promise<string> => {
+      const file = save(`name: r\nfrom: /in\nalarm: { raise: value.temp > 80, clear: value.${field} < 75 }`);
+      return run(0, 'try', file, '--event', '/in {"temp":90}', '--event', '/in {"temp":77}', '--event', '/in {}');
+    };
+    assert.match(await tryClear('tmep'), /hint: .*no event had the field value\.tmep/);
+    assert.doesNotMatch(await tryClear('temp'), /hint/);
+  });
+
   it('says what is wrong with events', async () => {
     assert.match(await run(1, 'try', save(cool), '--event', '/room/a {}'), /No such key: temperature/);
     assert.match(await run(0, 'try', save(cool), '--event', '/Room/a "\u202e"'), /\\u202e[^]*differs in letter case/);

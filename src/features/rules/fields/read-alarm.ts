@@ -58,6 +58,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     ifMissing,
     evaluated: { raise: toEvaluated(raiseText, raise), clear: toEvaluated(clearText, clear) },
     findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
+    findMissingForClear: clear && expressions.toLack(clearText, false, 'failing'),
     servesAsPrevious: expressions.toServesAsPrevious(texts),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||

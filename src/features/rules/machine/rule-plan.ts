@@ -81,7 +81,9 @@ export interface AlarmPlan {
   readonly evaluated: Pick<AlarmPlan, 'raise' | 'clear'>;
   /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
   readonly findMissing: RuleValue<string | undefined>;
-  /** True if a report has a property that they read of `previous`. */
+  /** A field that `clear` cannot do without, and the value of an event lacks. */
+  readonly findMissingForClear: RuleValue<string | undefined> | undefined;
+  /** True if a report has a property that the conditions read of `previous`. */
   readonly servesAsPrevious: RuleValue<boolean>;
   /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does so only with `ifMissing: evaluate`. */
   readonly readsAbsence: () => boolean;

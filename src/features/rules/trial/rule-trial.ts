@@ -4,6 +4,7 @@ import { silentLogger } from '../../../core/logger.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { findHint } from '../check/rule-hints.js';
 import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
+import type { AlarmPlan } from '../machine/rule-plan.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleActivity, TrialDevice, TrialEvent } from '../rule-view.js';
 import type { RuleHost } from '../state/rule-host.js';
@@ -155,9 +156,19 @@ class RuleTrial {
               [...this.#topics],
               stats.missingField,
             );
-      const hint = found ?? (this.#setup.warn === undefined ? rules[index]?.findDoubts()[0] : undefined);
+      const stuck = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
+      const hint = found ?? stuck ?? (this.#setup.warn === undefined ? rules[index]?.findDoubts()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
     });
+  }
+
+  /** A misspelled field in `clear` shows in no counter, because `raise` still has a result. */
+  #explainActive(alarm: AlarmPlan | undefined): string | undefined {
+    const fields = this.#setup.events.flatMap(({ topic, value, headers = {} }) =>
+      topic === undefined ? [] : alarm?.findMissingForClear?.({ topic, value, headers, source: '', captures: {} }),
+    );
+    if (fields.length === 0 || fields.includes(undefined)) return undefined;
+    return `the alarm cannot clear, because no event had the field ${fields[0]}; check its name`;
   }
 
   #report(activity: RuleActivity): void {
