@@ -46,10 +46,10 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
     }
     const found = await replay(log, 'refuse');
     if (found === undefined && end > 0) throw new ClusterError('damaged', `log ${log.name}: its beginning is missing`);
-    const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
-    if (data.commit > logOf(data).last) {
+    if (found !== undefined && found.commit > logOf(found).last) {
       throw new ClusterError('damaged', `log ${log.name}: committed entries are missing`);
     }
+    const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
     return await begin(data, new LogDisk(log, storage.state, generation), end > 0);
   } catch (error) {
     await Promise.allSettled([log.close()]);

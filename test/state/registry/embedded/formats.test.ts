@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { must } from '../../../../src/core/assert.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+import { NodeClock } from '../../../../src/io/nodejs/node-clock.js';
+import { openFolderAt } from '../../../../src/io/nodejs/node-storage.js';
 import { commitRecord } from '../../../../src/state/registry/embedded/voter-records.js';
 import { type ClusterNode, createNode } from '../../../../src/index.js';
 
@@ -31,19 +34,11 @@ describe('registry/embedded: files of format 1', function formats() {
   });
 
   it('takes a commit beyond the last entry for damage, and not for a broken invariant', async () => {
-    // A node that is no voter changes a copy of the log.
-    const other = createNode({ port: 0, seeds: [], data: join(data, 'other') });
-    await other.start();
-    const [own, copy] = [join(data, 'logs/registry-0'), join(data, 'other/logs/registry-0')];
-    try {
-      cpSync(own, copy, { recursive: true });
-      const log = await must(other.parts.storage, 'a data folder').logs.open('registry-0', { durability: 'synced' });
-      log.append(commitRecord(1000));
-      await log.stored();
-    } finally {
-      await other.stop();
-    }
-    cpSync(copy, own, { recursive: true });
+    const folder = await openFolderAt(data, { clock: new NodeClock(), logger: silentLogger, metrics: noMetrics });
+    const log = await folder.logs.open('registry-0', { durability: 'synced' });
+    log.append(commitRecord(1000));
+    await log.stored();
+    await folder.close();
     await assert.rejects(node.start(), /damaged.*committed entries are missing/);
   });
 
