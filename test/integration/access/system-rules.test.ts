@@ -58,13 +58,23 @@ describe('the rules for every principal', function suite() {
 
   it('keep the headers of the system from devices and MQTT clients, and refuse the key __proto__', async () => {
     const seen: object[] = [];
+    const orders: unknown[] = [];
     site.node.bus.subscribe(['/device/pump/h1/message/**', '/mqtt/pump/h1/report'], ({ headers }) => {
+      orders.push(headers['scalebus-order']);
       seen.push(Object.keys(headers).filter((name) => !/^mqtt-(?:qos|user-properties)$/.test(name)));
     });
     const client = await site.connect({ username: 'admin' });
-    const userProperties = { 'mqtt-retain': '1', 'rule-hops': '16', 'scalebus-user': 'anna', unit: 'bar' };
+    const userProperties = {
+      'mqtt-retain': '1',
+      'rule-hops': '16',
+      'scalebus-user': 'anna',
+      'scalebus-order': '1',
+      unit: 'bar',
+    };
     await client.publishAsync('pump/h1/report', '{}', { qos: 1, properties: { userProperties } });
-    assert.deepEqual(seen, [['unit'], ['unit']]);
+    // The node gives each report an order of its own.
+    assert.deepEqual(seen, [['scalebus-order', 'unit'], ['unit']]);
+    assert.equal(orders.includes('1'), false);
     await codeOf(client.publishAsync('pump/h2/report', '{"a":[{"__proto__":1}]}', { qos: 1 }));
     assert.equal(site.published.includes('/device/pump/h2/message/property/report'), false);
   });
