@@ -87,7 +87,14 @@ for (const release of selectBuilds(recordedReleases)) {
 
         it('have the same resources, and all of them run', async () => {
           assert.deepEqual(await describeResources(plant.b), written.resources);
-          const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
+          const readStates = async () => (await plant.a.resources.status()).flatMap((report) => report.resources);
+          // A history reports a failure until each of its streams has a leader again.
+          await eventually(
+            'no running resource is in trouble',
+            async () => (await readStates()).every(({ running }) => running !== true),
+            60_000,
+          );
+          const states = await readStates();
           assert.deepEqual(
             states.filter(({ state }) => state !== 'ready'),
             [],
