@@ -113,7 +113,7 @@ describe('the command line, as processes', function commandLine() {
       return !alarm.isRunning;
     });
     assert.match(alarm.out, /^\/alarm\/b1 \{"temperature":90\} from rules$/m);
-    client.publish('boiler/b1/report', '{"pressure":2}');
+    client.publish('boiler/b1/report', '{"temperature":"hot"}');
     await eventually('the fault of the rule is told', () =>
       rules.errors.includes('"text":"a rule failed","rule":"hot"'),
     );
@@ -213,7 +213,7 @@ describe('the command line, as processes', function commandLine() {
     gateway.kill('SIGTERM');
     assert.equal(await gateway.exit(), 0, gateway.errors);
     assert.match(gateway.errors, /^\S+Z warning  an MQTT client was refused  clientId=loud .*reason=banned\n$/);
-    // The fault that a report without a temperature made.
+    // The fault that a report with a string as its temperature made.
     assert.match(rules.errors, /^\{"kind":"error","text":"a rule failed".*\}\n$/);
   });
 

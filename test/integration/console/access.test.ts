@@ -159,7 +159,7 @@ describe('accounts and roles in the console', function access() {
       rows.map(({ user, action, subject, result }) => [user, action, subject, result]),
       [
         ['rita', 'rules/apply', 'revision 1: created rule/copy', 'done'],
-        ['rita', 'rules/apply', '', 'unauthorized'],
+        ['rita', 'rules/apply', 'resources', 'unauthorized'],
         ['rita', 'publish', '/a', 'done'],
       ],
     );

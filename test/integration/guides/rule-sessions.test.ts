@@ -87,8 +87,9 @@ describe('the commands of the guide to alarms', function guide() {
     await reader.node('scalebus node --rule leak.yaml --mqtt 127.0.0.1:1883');
     await reader.type('scalebus device put leak/k2 --label site=north');
     const [id = ''] = /\b[\da-f]{12}\b/.exec(await reader.type(byLabel)) ?? [];
-    // The dates of the guide will be in the past one day.
-    await reader.type(planned?.replaceAll('2030', String(new Date().getFullYear() + 1)));
+    // A mute must end within a year, which fixed dates cannot do for ever.
+    const [first, second] = [2, 3].map((days) => new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10));
+    await reader.type(planned?.replace(/2030-01-31(.*)2030-02-01/, (_all, rest: string) => `${first}${rest}${second}`));
     assert.match(await reader.type(list), /^(?=.*site=north[^\n]*new pipes)(?=.*leak\/k1)/s);
     const listener = await reader.listen("scalebus sub '/alarm/**'");
     await reader.type(report('leak', 'k2', { wet: true }));
