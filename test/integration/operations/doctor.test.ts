@@ -117,7 +117,7 @@ describe('the doctor', () => {
     };
     const deps = {
       ...createNodeEnvironment({}, resolveNodeOptions({}, createOptionSources())),
-      clock: Object.assign(new NodeClock(), { wallMs: () => toWallMs(Date.now() + 3_600_000) }),
+      clock: Object.assign(new NodeClock(), { machineMs: () => toWallMs(Date.now() + 3_600_000) }),
       datagrams,
       connect: (address: string) => connectGuest({ addresses: [address], timeoutMs: 30_000 }),
     };
