@@ -37,6 +37,8 @@ export interface BrokerContext {
   readonly devices?: BrokerDevices | undefined;
   /** The senders of QoS 0 messages that are taken but not yet passed on, also if they have gone. Each has at most one. */
   readonly unfinished: Set<Pick<ClientFacts, 'clientId'>>;
+  /** The messages of all clients whose outcome is not known yet, also if their client has gone. */
+  readonly waiting: { count: number };
   /** A client id for a client without one. */
   readonly drawClientId: () => string;
   /** Gives a client its session, now or later. Returns what MUST be called if the connection closes before that. */

@@ -248,6 +248,7 @@ export class Broker implements PacketOwner {
       users,
       devices: this.#deps.devices,
       unfinished: new Set(),
+      waiting: { count: 0 },
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),

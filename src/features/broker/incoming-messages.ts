@@ -81,7 +81,9 @@ export class IncomingMessages {
 
   /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
   get isFull(): boolean {
-    return this.#isHeld || (this.#pending?.length ?? 0) > this.#deps.context.limits.inFlightMax;
+    const { limits, waiting } = this.#deps.context;
+    const pending = this.#pending?.length ?? 0;
+    return this.#isHeld || pending > limits.inFlightMax || (pending > busyInFlightMax && waiting.count > waitingMax);
   }
 
   /** An acknowledgement waits until its message is stored. */
@@ -356,6 +358,7 @@ export class IncomingMessages {
 
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
+    this.#deps.context.waiting.count += 1;
     if (answer.qos === 0) this.#hold();
     else if (this.#pending === undefined) this.#pending = [answer];
     else this.#pending.push(answer);
@@ -381,6 +384,7 @@ export class IncomingMessages {
   }
 
   #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
+    this.#deps.context.waiting.count -= answers.length;
     if (this.#awaited?.answers === answers) this.#awaited = undefined;
     for (const answer of answers) {
       answer.code = code;
@@ -436,6 +440,13 @@ export class IncomingMessages {
 /** Longest time from a message to its acknowledgement. */
 const acknowledgeMsMax = 60_000;
 const lookMs = 1000;
+/**
+ * Above this many waiting messages in the broker, each client is read only up to `busyInFlightMax`. A waiting report takes some KiB, and
+ * a longer queue adds no throughput: its reports only reach their deadlines, which closes their connections.
+ */
+const waitingMax = 16_384;
+/** A client that sends little stays below it, so its pings and replies are still read. A paused one goes on at its own next outcome. */
+const busyInFlightMax = 8;
 
 interface PendingAnswer {
   readonly qos: Qos;
