@@ -200,7 +200,9 @@ describe('registry/embedded: whole nodes', function nodes() {
   it('does not warn of a session that ends while its node stops', async () => {
     const lines: string[] = [];
     const note = (text: string): void => void lines.push(text);
-    const { cluster, names } = await startVoters(3, { logger: { ...silentLogger, warn: note, error: note } });
+    const logger = { ...silentLogger, warn: note, error: note };
+    // Without this option, the slow module would get a warning that names it.
+    const { cluster, names } = await startVoters(3, { logger, stopOrder: 'handlers-first' });
     const last = cluster.node('v2');
     last.parts.onStop('slow', () => waitUntilLost(last));
     await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
