@@ -448,7 +448,7 @@ export class KeyedRule {
         ids.add(id);
       }
       const ageMs = nowMs - takenMs - aheadMs;
-      this.#takeOne(slot, { key, event, id, takenMs: this.#keepsTime(ageMs, id) ? nowMs - ageMs : nowMs });
+      this.#takeOne(slot, { key, event, id, takenMs: this.#keepsTime(ageMs, id) ? nowMs - ageMs : nowMs }, ids);
     }
     this.#remember(slot, [...ids], events);
     return refusal;
@@ -477,13 +477,14 @@ export class KeyedRule {
     return isFirst || quota !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
 
-  #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
+  /** The newer report for which one is skipped may be its own repetition on a new connection. That must still count, so the id leaves `ids`. */
+  #takeOne(slot: OwnedSlot, taken: ForwardedEvent, ids: Set<string>): void {
     const { event, id } = taken;
     const backlog = this.#backlog;
     const mustWait = id === undefined && (backlog instanceof KeyQueue ? backlog.mustWait(taken) : backlog.isBusy);
     if (mustWait) backlog.add(taken, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
-    else this.state.take(slot, taken);
+    else if (!this.state.take(slot, taken) && id !== undefined) ids.delete(id);
   }
 
   /** The ids go into the same write as the effects of their events. */
@@ -547,7 +548,7 @@ export class KeyedRule {
     const keepsTime = this.#queue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
     const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
     // The caller writes the changes, perhaps together with its answer.
-    if (owned !== undefined) return state.take(owned, taken);
+    if (owned !== undefined) return void state.take(owned, taken);
     if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, taken);
     state.take(slot, taken);
     return state.writeIfMany();

@@ -166,11 +166,18 @@ export class RuleState {
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
   }
 
-  /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkCapacity`. */
-  take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
+  /**
+   * Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkCapacity`. Returns false for a report
+   * that it has skipped in favour of a newer one.
+   */
+  take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): boolean {
     const { store } = this;
-    const { monitor, codec, scheduler } = this.#deps;
-    if (this.isJudgedLater?.(event) === true) return monitor.ended('filtered', event);
+    const { monitor, scheduler } = this.#deps;
+    if (this.isJudgedLater?.(event) === true) {
+      monitor.ended('filtered', event);
+      return true;
+    }
+    let isSkipped = false;
     let state: KeyState | undefined;
     let before: KeyState | undefined;
     try {
@@ -181,6 +188,7 @@ export class RuleState {
       scheduler?.open();
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       scheduler?.close();
+      isSkipped = outcome === 'late' && store.machine.plan.ordersReadings;
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
       scheduler?.close();
@@ -189,11 +197,16 @@ export class RuleState {
     if (state !== undefined) {
       store.onTaken(state, event.value);
       this.#noteReading(slot, state);
-      if (before !== undefined && isSameState(before, state, store.machine.plan, codec)) {
-        slot.usedMs.set(key, state.usedMs);
-      } else store.save(slot, state);
+      this.#saveIfChanged(slot, state, before);
     }
     this.planWrite();
+    return !isSkipped;
+  }
+
+  #saveIfChanged(slot: OwnedSlot, state: KeyState, before: KeyState | undefined): void {
+    if (before !== undefined && isSameState(before, state, this.store.machine.plan, this.#deps.codec)) {
+      slot.usedMs.set(state.key, state.usedMs);
+    } else this.store.save(slot, state);
   }
 
   /** True if this node serves a key that knows nothing, or nothing since `sinceMs`. So a restart does not undo what a person has cleared. */

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import { orderHeader } from '../../../../src/core/report-order.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
+import { withCopies } from '../../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const topic = '/device/boiler/b1/message/property/report';
+const text = `name: r\nfrom: ${topic.replace('b1', '{device}')}\neach: device\nalarm: { raise: value.properties.t > 80 }`;
+
+describe('a report that a device repeats with the same id on a new connection', () => {
+  for (const [when, gapMs] of [
+    ['together', 0],
+    ['one after the other', 1000],
+  ] as const) {
+    it(`raises its alarm if the latest values have the repetition, and both reach the rule ${when}`, async () => {
+      const toReport = (connection: number) => ({
+        topic,
+        value: { product: 'boiler', device: 'b1', timeMs, properties: { t: 90 } },
+        headers: { [orderHeader]: `${connection} ${connection}` },
+      });
+      const rules = new SimRules(1, names, {
+        rules: (clock) => textToRules(text, clock),
+        node: withCopies(names),
+        host: { readReports: async () => [toReport(2)] },
+      });
+      const { cluster } = rules;
+      await rules.start(...names);
+      await cluster.pass(6000);
+      await rules.calm();
+      const timeMs: number = cluster.node('a').parts.clock.wallMs();
+      const publisher = must(durablePublisherOf(cluster.node('a')), 'the durable publisher');
+      const keep = async ({ value, headers }: ReturnType<typeof toReport>): Promise<string> =>
+        (await publisher.keep(topic, value, { headers, id: 'packet 1' })).kind;
+
+      const first = keep(toReport(1));
+      if (gapMs > 0) await cluster.pass(gapMs);
+      assert.deepEqual(await cluster.settle(Promise.all([first, keep(toReport(2))])), ['kept', 'kept']);
+      await cluster.pass(1000);
+      assert.equal(
+        names.reduce((sum, name) => sum + (rules.runner(name).stats()[0]?.state?.alarms ?? 0), 0),
+        1,
+      );
+    });
+  }
+});
