@@ -10,6 +10,7 @@ import { must } from '../../src/core/assert.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { loadBridges } from '../../src/features/bridges/load-bridges.js';
 import type { HistoryAnswer } from '../../src/features/history/api.js';
+import { InfluxDb } from '../../src/features/history/databases/influxdb.js';
 import type { HistoryStore, StoreQuery } from '../../src/features/history/history-store.js';
 import { loadHistory } from '../../src/features/history/load-history.js';
 import { hostOf } from '../../src/host/host-of.js';
@@ -434,10 +435,29 @@ describe('a history in InfluxDB', () => {
     await query("CREATE DATABASE plant; CREATE USER shop WITH PASSWORD '123456'; GRANT ALL ON plant TO shop");
   });
   after(() => server?.remove());
-  describeDatabase('InfluxDB', {
+  const rig = describeDatabase('InfluxDB', {
     server: () => must(server, 'a server'),
     fields: () => ({ type: 'influxdb', server: `${url()}/plant`, username: 'shop', password: '123456' }),
     countRows: async (table) => (await query(`SELECT ms FROM ${table}`)).split('Z",').length - 1,
     refuseRemoval: () => startRefusingProxy(url()),
+  });
+
+  it('finds the first readings of devices that arrive while old rows are deleted', async () => {
+    const place = { url: url(), scheme: 'http', hosts: [{ host: '127.0.0.1', port: server?.port }], path: '/plant' };
+    const database = new InfluxDb({
+      clock: hostOf(rig.node).parts.clock,
+      openServer: () => Promise.resolve({ ...place, username: 'shop', password: '123456', tls: undefined }),
+      tables: { readings: 'race_readings', entries: 'race_entries' },
+      timeoutMs: 30_000,
+    });
+    rig.onEnd(() => database.close());
+    for (let round = 0; round < 40; round += 1) {
+      const [device, timeMs] = [`a/${round}`, Date.now()];
+      const readings = Array.from({ length: 200 }, (_, at) => ({ device, property: `p${at}`, timeMs, value: 1 }));
+      const steps = [() => database.write({ readings, entries: [] }), () => database.expire(1000)];
+      await Promise.all((round % 2 === 0 ? steps : steps.toReversed()).map((step) => step()));
+      const filter = { devices: [device], properties: undefined, fromMs: 0, toMs: timeMs + 1, limit: 1000 };
+      assert.equal((await database.readReadings(filter)).length, 200);
+    }
   });
 });

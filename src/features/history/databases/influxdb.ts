@@ -1,4 +1,5 @@
 import { ClusterError, readField } from '../../../core/errors.js';
+import { endsInTime } from '../../../core/time/waiting.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry } from '../api.js';
 import type { DeviceRange } from '../history-store.js';
@@ -30,8 +31,13 @@ export class InfluxDb implements HistoryDatabase {
   readonly removedAtOnce = 100;
   readonly #http: HttpDatabase;
   readonly #tables: Tables;
+  readonly #place: DatabasePlace;
+  readonly #writes = new Set<Promise<unknown>>();
+  /** Writes wait for it. It never rejects. */
+  #expiry: Promise<unknown> = Promise.resolve();
 
   constructor(place: DatabasePlace) {
+    this.#place = place;
     this.#http = new HttpDatabase(place, { ports: [8086, 8086], parameter: 'db' });
     this.#tables = place.tables;
   }
@@ -46,9 +52,12 @@ export class InfluxDb implements HistoryDatabase {
       ...readings.map((reading) => this.#tables.readings + readingToLine(reading)),
       ...entries.map((entry) => this.#tables.entries + entryToLine(entry)),
     ];
-    return lines.length === 0
-      ? undefined
-      : this.#http.insert({ path: '/write', parameters: {}, body: lines.join('\n') });
+    if (lines.length === 0) return undefined;
+    const written = this.#expiry.then(() =>
+      this.#http.insert({ path: '/write', parameters: {}, body: lines.join('\n') }),
+    );
+    this.#writes.add(written);
+    return written.finally(() => this.#writes.delete(written));
   }
 
   async remove(devices: readonly string[]): Promise<readonly string[]> {
@@ -62,8 +71,15 @@ export class InfluxDb implements HistoryDatabase {
     return true;
   }
 
+  /**
+   * A `DELETE` drops the series without points from the index. InfluxDB 1.6 counts among them a series whose first point is being written, and
+   * then hides that point until the next one arrives. So writes pause, but not so long that their batch fails.
+   */
   expire(beforeMs: number): Promise<void> {
-    return this.#delete(`time < ${beforeMs}ms`);
+    const { clock, timeoutMs } = this.#place;
+    const deleted = Promise.allSettled(this.#writes).then(() => this.#delete(`time < ${beforeMs}ms`));
+    this.#expiry = endsInTime(clock, timeoutMs / 3, Promise.allSettled([deleted]));
+    return deleted;
   }
 
   async listDevices(prefix: string, limit: number): Promise<readonly Row[]> {
