@@ -8,6 +8,7 @@ import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
+const diskFaults = ['slowDisk', 'full', 'hanging'] as const;
 
 describe('the log of latest values', function () {
   this.timeout(180_000);
@@ -64,6 +65,27 @@ describe('the log of latest values', function () {
     assert.deepEqual(await read(...names, 'new'), expected);
   });
 
+  for (const [end, lost, afterMs] of [
+    ['power cut', 'a', 0],
+    ['power cut', 'b', 1100],
+    ['crash', 'b', 0],
+  ] as const) {
+    it(`keeps them through a ${end} of all nodes after ${afterMs} ms that destroys the log of node ${lost} @slow`, async () => {
+      await begin();
+      const device = fleet.connect('a', 'p/one');
+      await report(device, { level: 1 });
+      await cluster.pass(3000);
+      await report(device, { level: 2 });
+      await cluster.pass(afterMs);
+      if (end === 'power cut') cluster.failPower(...names);
+      else for (const name of names) cluster.kill(name, 'reset');
+      const files = [...cluster.disk(lost).backUp()].filter(([path]) => !path.includes('latest-values'));
+      cluster.disk(lost).restore(new Map(files));
+      await start();
+      assert.deepEqual(await read('one'), [{ level: 2 }]);
+    });
+  }
+
   it('keeps them for minutes without a majority, in bounded space and through another power cut @slow', async () => {
     await begin();
     await report(fleet.connect('a', 'p/one'), { waiting: 2 });
@@ -99,13 +121,13 @@ describe('the log of latest values', function () {
     }
     assert.deepEqual(
       names.filter((name) => readLog(name).includes('level')),
-      ['b'],
+      ['a', 'b'],
     );
   });
 
   for (const withGateway of [names, ['a', 'b']]) {
-    for (const fault of ['slowDisk', 'full', 'hanging'] as const) {
-      it(`is on another disk if that of the backup is ${fault}, with ${withGateway.length} gateways @slow`, async () => {
+    for (const [sick, fault] of ['a', 'b'].flatMap((node) => diskFaults.map((one) => [node, one] as const))) {
+      it(`is on another disk if that of node ${sick} is ${fault}, with ${withGateway.length} gateways @slow`, async () => {
         await begin(withGateway);
         const { simulator } = cluster;
         const [device, early] = [fleet.connect('a', 'p/one'), fleet.connect('a', 'p/early')];
@@ -114,8 +136,8 @@ describe('the log of latest values', function () {
         await report(early, { level: 1 });
         const repair =
           fault === 'slowDisk'
-            ? beginGrayFailure(cluster, 'b', fault, simulator.random)
-            : beginDiskOutage(cluster.disk('b'), fault, simulator.random);
+            ? beginGrayFailure(cluster, sick, fault, simulator.random)
+            : beginDiskOutage(cluster.disk(sick), fault, simulator.random);
         const waitsMs: number[] = [];
         for (let level = 1; level <= 100; level += 1) {
           await cluster.pass(200);

@@ -22,7 +22,7 @@ export interface BackupUpdates<Updates = EncodedUpdates> {
   readonly round: number;
   /** Nothing of earlier rounds is needed any more. */
   readonly endsEarlier: boolean;
-  /** The answer need not wait for the disk. An earlier release never does. */
+  /** The answer need not wait for a sync. An earlier release never does. */
   readonly skipsSync?: boolean;
 }
 
@@ -43,6 +43,8 @@ interface Held {
 /** Slots that get the values of a lost node at a time. */
 const storesAtOnce = 32;
 const stopMsMax = 3000;
+/** A write without a sync is far quicker on a sound disk. A slow disk must not delay reports that another node has synced. */
+const ownWriteMsMax = 50;
 
 /** The values that this node has as a backup, or from before its start. It shows them to readers, and stores them if their node is gone. */
 export class HeldValues {
@@ -85,9 +87,11 @@ export class HeldValues {
     // No later change of the members would tell of a node that has gone already.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;
-    const logged = this.#log.add(held.updates, dropped, updates.bytes);
-    if (skipsSync === true) logged.catch((error: unknown) => reportRetry(this.#context, error));
-    else await logged;
+    if (skipsSync !== true) return this.#log.add(held.updates, dropped, updates.bytes);
+    const logged = this.#log.add(held.updates, dropped, updates.bytes, 'written');
+    // Another node skips the sync because this disk may hang. This node skips it for its second copy, which must outlive the process.
+    if (node !== this.#context.self.name) logged.catch((error: unknown) => reportRetry(this.#context, error));
+    else await endsInTime(this.#context.clock, ownWriteMsMax, logged);
   }
 
   activityOf(name: string, marks: DeviceMarks): Activity {

@@ -56,16 +56,20 @@ interface Batches {
   readonly get: (at: number) => Changes;
 }
 
-/** How a round asks one node. */
-interface Request {
+/** A node that a round gives the values to. */
+interface Backup {
   readonly node: string;
   readonly skipsSync: boolean;
+}
+
+/** How a round asks one node. */
+interface Request extends Backup {
   readonly timeoutMs: number;
 }
 
 /**
- * Keeps the newest values of devices on another node until their records have them. That node stands in if this one is lost, and has them in a log
- * for a power cut. So an acknowledged report costs a share of one message and of one sync. Without a sound other node, the log of this one is used.
+ * Keeps the newest values of devices on another node until their records have them. That node stands in if this one is lost. Two nodes have them in a
+ * log, because a crash can damage the files of one. So an acknowledged report costs a share of one message and of one sync.
  * See docs/decisions/0124-latest-values-in-a-log.md.
  */
 export class ValueBackups {
@@ -82,6 +86,8 @@ export class ValueBackups {
   readonly #avoidedUntil = new Map<string, number>();
   /** The nodes, with their epochs, that have everything except for `#changed`. */
   #backups: readonly string[] = [];
+  /** Those of `#backups` that have also synced it. */
+  #synced: readonly string[] = [];
   /** The nodes that may hold something, by their names with epochs. Old updates must not stay there: they would bring removed devices back. */
   readonly #asked = new Map<string, string>();
   #round = 0;
@@ -210,15 +216,15 @@ export class ValueBackups {
     const { self, members } = this.#context;
     const failed = new Set<string>();
     while (!this.#isStopped) {
-      const nodes = this.#choose(failed);
+      const requests = this.#choose(failed).map(({ node, skipsSync }) => ({ node, skipsSync, timeoutMs }));
+      const nodes = requests.map(({ node }) => node);
       this.#round += 1;
       if (nodes.length === 0) break;
       const backups = nodes.map((node) => this.#nameOf(node));
-      // A backup that was asked together with this node may lack the values on its disk.
-      const isNew = backups.length !== this.#backups.length || backups.some((one) => !this.#backups.includes(one));
+      const isNew = requests.some(
+        ({ node, skipsSync }) => !(skipsSync ? this.#backups : this.#synced).includes(this.#nameOf(node)),
+      );
       const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
-      const usesOwnDisk = nodes.includes(self.name);
-      const requests = nodes.map((node) => ({ node, skipsSync: usesOwnDisk && node !== self.name, timeoutMs }));
       const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isNew ? 1 : 0);
       const collect = (at: number): Changes =>
         this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
@@ -227,7 +233,8 @@ export class ValueBackups {
       const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
       const answered = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
       const isCovered = !answered.includes(false);
-      this.#backups = isCovered || !usesOwnDisk ? backups.filter((_, at) => answered[at]) : [];
+      this.#backups = backups.filter((_, at) => answered[at]);
+      this.#synced = backups.filter((_, at) => answered[at] === true && requests[at]?.skipsSync === false);
       this.hasBackup = isCovered && (nodes[0] !== self.name || members.size <= 1);
       if (isCovered) return true;
       for (const node of nodes.filter((_, at) => !answered[at])) failed.add(node);
@@ -321,23 +328,31 @@ export class ValueBackups {
   }
 
   /**
-   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. This node comes last: it is
-   * chosen if it is alone, or if its disk can stand in for that of a backup that is not sound.
+   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two of them are needed. If these have fewer than
+   * two sound disks, the disk of this node is added, or else that of a further one. A round waits for a disk that is not sound only if it has no other.
    */
-  #choose(failed: ReadonlySet<string>): readonly string[] {
+  #choose(failed: ReadonlySet<string>): readonly Backup[] {
     const { self, clock } = this.#context;
     const others = this.#listOthers();
-    if (others.length === 0) return failed.size === 0 ? [self.name] : [];
+    if (others.length === 0) return failed.size === 0 ? [{ node: self.name, skipsSync: false }] : [];
     const degraded = this.#degraded.list();
     const rank = (node: string): number =>
       ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) +
       (degraded.includes(node) ? 2 : 0) +
       (node < self.name ? 1 : 0);
-    const chosen = others
+    const ranked = others
       .filter((node) => !failed.has(node))
-      .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))
-      .slice(0, others.length >= 3 ? 2 : 1);
-    const isSound = (node: string): boolean => rank(node) < 2 && !failed.has(node);
-    return chosen.every(isSound) || !isSound(self.name) ? chosen : [...chosen, self.name];
+      .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1));
+    if (ranked.length === 0) return [];
+    const needed = ranked.slice(0, others.length >= 3 ? 2 : 1);
+    const disks = [...needed, self.name, ...ranked.slice(needed.length)]
+      .filter((node) => rank(node) < 2 && !failed.has(node))
+      .slice(0, 2);
+    // Beside a synced copy, the log of this node is only written: a second sync for each batch would add a fifth to all syncs.
+    const synced = disks.filter((node, at) => at === 0 || node !== self.name);
+    return Array.from(new Set([...needed, ...disks]), (node) => ({
+      node,
+      skipsSync: synced.length > 0 && !synced.includes(node),
+    }));
   }
 }

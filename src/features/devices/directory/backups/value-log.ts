@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../../core/errors.js';
 import { Alarm } from '../../../../core/time/alarm.js';
-import type { Log, Logs, RecordBatch } from '../../../../io/storage/log.js';
+import type { Durability, Log, Logs, RecordBatch } from '../../../../io/storage/log.js';
 import { RecordCursor } from '../../../../io/storage/machine/record-cursor.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
@@ -47,7 +47,7 @@ export class ValueLog {
 
   /** Reads what a crash has left. Damaged records are skipped. Rejects like `Logs.open`. */
   static async open(context: DirectoryContext, logs: Logs, wire: DirectoryWire): Promise<ValueLog> {
-    const log = await logs.open(logName);
+    const log = await logs.open(logName, { durability: 'interval' });
     const values = new ValueLog(context, logs, log, wire);
     const reader = log.read(log.first);
     try {
@@ -73,12 +73,17 @@ export class ValueLog {
     return found;
   }
 
-  /** Resolves when a change of `changed` survives a power cut. All changes of one turn share a sync. Rejects like `Log.append` and `Log.stored`. */
-  async add(changed: HeldUpdates, dropped: readonly string[], updates: Uint8Array): Promise<void> {
+  /** Resolves when a change of `changed` is stored. All changes of one turn share a sync, and one that is only `written` gets it within a second. Rejects like `Log.append` and `Log.stored`. */
+  async add(
+    changed: HeldUpdates,
+    dropped: readonly string[],
+    updates: Uint8Array,
+    durability: Durability = 'synced',
+  ): Promise<void> {
     let source = this.#sources.get(changed);
     if (source === undefined) this.#sources.set(changed, (source = this.#lastSource += 1));
     this.#planCompaction();
-    await this.#append([source, dropped, updates]);
+    await this.#append([source, dropped, updates], durability);
   }
 
   /** Closes the log, and deletes it unless it `isNeeded`. Never rejects. */
@@ -92,9 +97,9 @@ export class ValueLog {
     }
   }
 
-  #append(change: Change): Promise<void> {
+  #append(change: Change, durability: Durability): Promise<void> {
     this.#log.append({ topic: format, value: this.wire.encode(change) });
-    return this.#log.stored();
+    return this.#log.stored(durability);
   }
 
   #replay(batch: RecordBatch): void {
@@ -127,7 +132,7 @@ export class ValueLog {
       const { next } = this.#log;
       this.#log.endFile?.();
       // The last file of a log is never deleted, so a new one begins also if nothing is needed.
-      await this.#append([0, [], this.wire.encode([])]);
+      await this.#append([0, [], this.wire.encode([])], 'synced');
       for (const needed of this.listNeeded()) await this.#writeAgain(needed);
       this.#log.trim(next);
     } catch (error) {
