@@ -11,8 +11,7 @@ const hot = (limit: number): string => `${head}each: device\nalarm: { raise: val
 const product = (property: string): string => `{ kind: product, name: p, properties: { ${property}: number } }`;
 
 describe('the commands that show what a change would do', () => {
-  it('compare alarms over the history, fill the past, and name a rule before its product breaks it @slow', async function test() {
-    this.timeout(60_000);
+  it('compare alarms over the history, fill the past, and name a rule before its product breaks it @slow', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-past-'));
     const data = join(folder, 'data');
     const node = createNode({ name: 'n', port: 0, seeds: [], logger: false, data, registry: true, history: true });

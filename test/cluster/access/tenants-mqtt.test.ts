@@ -8,8 +8,7 @@ import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js
 const users = ['admin@acme', 'admin@zeta', 'root'];
 const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
-describe('MQTT clients of tenants', function suite() {
-  this.timeout(60_000);
+describe('MQTT clients of tenants', () => {
   let site: TenantSite;
   before(async () => void (site = await TenantSite.start()));
 

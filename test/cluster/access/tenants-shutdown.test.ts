@@ -13,9 +13,7 @@ const numbers = (length: number): number[] => Array.from({ length }, (_, index) 
 const user = 'admin@acme';
 const listLength = 5;
 
-describe('the QoS 0 messages of an overloaded tenant at a graceful shutdown', function shutdown() {
-  this.timeout(60_000);
-
+describe('the QoS 0 messages of an overloaded tenant at a graceful shutdown', () => {
   /** A device sends lists of readings to `c`, which then stops. Each reading uses up the tenant's capacity for `readingMs`. */
   async function run(sentCount: number, readingMs: number, end: 'stays' | 'disconnects' | 'hangs up') {
     const site = await TenantSite.start({}, ['b', 'c']);

@@ -4,8 +4,7 @@ import { key, TenantSite } from '../../cluster/access/tenant-site.js';
 
 const folder = '/scalebus/tokens';
 
-describe('the API tokens of a cluster', function suite() {
-  this.timeout(60_000);
+describe('the API tokens of a cluster', () => {
   let site: TenantSite;
   let planted = 0;
   beforeEach(async () => {

@@ -35,9 +35,7 @@ async function checkRecovered(): Promise<void> {
   await sim.settle(sim.node('b').files.put('small', makeBytes(1000)));
 }
 
-describe('the reserve that files leave on the disks', function suite() {
-  this.timeout(60_000);
-
+describe('the reserve that files leave on the disks', () => {
   for (const [limited, message] of [
     [three, /file huge was not stored: the disk of node [abc] /],
     [['b'], /the disk of node b /],

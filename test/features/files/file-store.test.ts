@@ -43,9 +43,7 @@ async function findLeft(): Promise<readonly string[]> {
   return [...logs.flat().filter((name) => name.includes('scalebus-file')), ...keys];
 }
 
-describe('the store of files', function suite() {
-  this.timeout(60_000);
-
+describe('the store of files', () => {
   it('gives back what was put, whole and in ranges, and lists and removes it', async () => {
     await startOne();
     assert.equal(hostOf(sim.node('a')).find(filesRef), undefined);
@@ -352,9 +350,7 @@ describe('the store of files', function suite() {
   });
 });
 
-describe('files without a majority of the registry', function minority() {
-  this.timeout(60_000);
-
+describe('files without a majority of the registry', () => {
   it('fail within 30 s, counted from the call', async () => {
     await startThree();
     await put('first', small);

@@ -60,9 +60,7 @@ const fetchParts = (ticket: string, node = 'edge'): Promise<string> =>
   pair.settle(hashParts(pair.cluster.node(node), ticket), 200_000);
 const countCopies = async (): Promise<number> => (await pair.settle(pair.cluster.node('edge').streams.list())).length;
 
-describe('the files of a hub at its edge', function suite() {
-  this.timeout(60_000);
-
+describe('the files of a hub at its edge', () => {
   it('cross the link once for all devices, tickets and nodes, and are served while the hub is away', async () => {
     const signed = await start();
     await pair.settle(pair.cluster.start('gateway', { label: 'edge', seeds: ['edge:7700'] }));

@@ -38,9 +38,7 @@ async function startDownload(): ReturnType<typeof start> {
   return started;
 }
 
-describe('features/rollouts/firmware-dialects', function dialects() {
-  this.timeout(60_000);
-
+describe('features/rollouts/firmware-dialects', () => {
   it('speaks the firmware messages of JetLinks, also to a device that pulls', async () => {
     const { site, client, hear, say } = await start('jetlinks', 'd');
     client.ask('/lamp/d/#');

@@ -13,9 +13,7 @@ import { EdgePair } from '../edge/edge-pair.js';
 import { askPart } from '../files/file-fixture.js';
 import { RolloutSite } from './rollout-site.js';
 
-describe('features/rollouts/rollout-leader', function leader() {
-  this.timeout(60_000);
-
+describe('features/rollouts/rollout-leader', () => {
   it('halts, retries with a new id, resumes, and gives an absent device a fresh ticket', async () => {
     const site = await RolloutSite.start();
     const { plant, rollouts } = site;

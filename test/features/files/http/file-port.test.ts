@@ -13,8 +13,7 @@ let url: string;
 const request = (more = '', method = 'GET'): string => `${method} ${new URL(url).pathname} HTTP/1.1\r\n${more}\r\n`;
 const textOf = ({ chunks }: { chunks: Uint8Array[] }): string => Buffer.concat(chunks).toString('latin1');
 
-describe('the port for files', function suite() {
-  this.timeout(60_000);
+describe('the port for files', () => {
   beforeEach(async () => {
     sim = new SimCluster(1, ['a', 'front', 'device', 'other']);
     await sim.settle(sim.start('a', { data: '/data', registry: true, seeds: [] }));

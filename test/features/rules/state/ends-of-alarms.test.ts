@@ -226,8 +226,7 @@ describe('a device that is removed', () => {
     assert.deepEqual(await rule.changes(100), []);
   });
 
-  it('loses its alarm also if the rule has missed the event, and no other device does @slow', async function () {
-    this.timeout(60_000);
+  it('loses its alarm also if the rule has missed the event, and no other device does @slow', async () => {
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
     const rules = new SimRules(1, ['a', 'b', 'c'], { rules: (clock) => textToRules(text, clock) });
     const { cluster } = rules;
@@ -259,8 +258,7 @@ describe('a device that is removed', () => {
     assert.deepEqual(cleared, ['removed']);
   });
 
-  it('is forgotten by the owner of its key on another node', async function () {
-    this.timeout(60_000);
+  it('is forgotten by the owner of its key on another node', async () => {
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
     const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock) });
     await rules.start('a', 'b');

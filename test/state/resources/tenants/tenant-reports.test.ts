@@ -22,8 +22,7 @@ async function restart(name: string): Promise<void> {
   await plant.pass(8000);
 }
 
-describe('the usage of a tenant on three nodes', function usage() {
-  this.timeout(60_000);
+describe('the usage of a tenant on three nodes', () => {
   before(async () => {
     site = await TenantSite.start({}, ['b', 'c']);
     await site.plant.pass(6000);
@@ -84,8 +83,7 @@ describe('the usage of a tenant on three nodes', function usage() {
   });
 });
 
-describe('what a tenant reads about itself', function own() {
-  this.timeout(60_000);
+describe('what a tenant reads about itself', () => {
   beforeEach(async () => {
     site = await TenantSite.start({}, ['b']);
   });
