@@ -23,8 +23,11 @@ const sourcesOfSite = /\.md$|^docs\/|^scripts\/site|^test\/surface\.txt$|^packag
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
-/** It would starve the gates beside it. */
-const overloadTest = 'test/bench/overload.test.ts';
+/**
+ * These files run alone. The first would starve the gates beside it. The second runs a whole cluster of an old release in one process, and that
+ * loses the leader of its registry if it gets only a part of a core.
+ */
+const exclusiveTests = new Set(['test/bench/overload.test.ts', 'test/compatibility/data-folders.slow.test.ts']);
 
 /** Seeds of each scenario, and how many processes share the scenarios. */
 const search = { seeds: 200, parts: 7 };
@@ -73,10 +76,7 @@ export function listLongStages(): Stage[] {
     ...eachFile('compatibility', 'loopback'),
     ...eachFile('servers', 'loopback').map((gate) => withVariables('SCALEBUS_LONG=1', gate)),
     historyOnCurrentPostgres(),
-    ...eachFile('processes', 'loopback', (path) => path !== overloadTest).map((gate) =>
-      withVariables('SCALEBUS_NAMESPACES=1', gate),
-    ),
-    ...eachFile('processes', 'all cores', (path) => path === overloadTest),
+    ...eachFile('processes', 'loopback').map((gate) => withVariables('SCALEBUS_NAMESPACES=1', gate)),
     ...listSlowGates(),
     ...listSeedGates(),
   ];
@@ -181,11 +181,12 @@ function wholeSet(set: TestSet, needs: Need): Gate {
 }
 
 /** These files mostly wait for processes. Each in a network namespace of its own, they can run side by side. */
-function eachFile(set: TestSet, needs: Need, isWanted: (path: string) => boolean = () => true): Gate[] {
+function eachFile(set: TestSet, usual: Need, isWanted: (path: string) => boolean = () => true): Gate[] {
   return filesOfSet(set)
     .filter(isWanted)
     .map((path) => {
       const name = path.replace(/^test\/(?:(?:servers|integration|compatibility)\/)?|(?:\.slow)?\.test\.ts$/g, '');
+      const needs = exclusiveTests.has(path) ? 'all cores' : usual;
       return { name: `${set}/${name}`, command: toCommand(set, [path]), needs, limitSeconds: 900, counts: true };
     });
 }
