@@ -71,7 +71,7 @@ export class HeldValues {
     for (const updates of log.takeFound()) void this.#adopt({ updates });
   }
 
-  /** Resolves when the updates survive a power cut. If the disk fails, it rejects and has them in memory all the same. */
+  /** Resolves when the updates are synced, unless `skipsSync` is set. If the disk fails, it rejects and has them in memory all the same. */
   async hold({ node, epoch, news: updates, stored, round, endsEarlier, skipsSync }: BackupUpdates): Promise<void> {
     // The stop has saved what it had. After this refusal the node chooses another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
