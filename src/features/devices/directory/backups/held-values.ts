@@ -89,7 +89,7 @@ export class HeldValues {
     if (updates.names.length + dropped.length === 0) return;
     if (skipsSync !== true) return this.#log.add(held.updates, dropped, updates.bytes);
     const logged = this.#log.add(held.updates, dropped, updates.bytes, 'written');
-    // Another node skips the sync because this disk may hang. This node skips it for its second copy, which must outlive the process.
+    // A peer sets `skipsSync` when this disk may hang, so it must not wait. Our own values wait for the write, to survive a crash of the process.
     if (node !== this.#context.self.name) logged.catch((error: unknown) => reportRetry(this.#context, error));
     else await endsInTime(this.#context.clock, ownWriteMsMax, logged);
   }

@@ -328,8 +328,8 @@ export class ValueBackups {
   }
 
   /**
-   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two of them are needed. If these have fewer than
-   * two sound disks, the disk of this node is added, or else that of a further one. A round waits for a disk that is not sound only if it has no other.
+   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. If these have fewer than
+   * two sound disks, the disk of this node is added, or else that of another peer. A round waits for a disk that is not sound only if it has no other.
    */
   #choose(failed: ReadonlySet<string>): readonly Backup[] {
     const { self, clock } = this.#context;
