@@ -267,6 +267,7 @@ async function typeCommands(commandLine: Product, nodes: Product, folder: string
     await prepare(plant, nodes);
     const session = [];
     for (const line of commands) {
+      if (/^(?:objects|status)/.test(line)) await awaitReplicas(plant, nodes);
       const words = line.replace(/^!/, '').split(' ');
       const args = [...words.map((word) => (word === 'FILE' ? file : word)), '--json', '--node', plant.b.address];
       const { exitCode, out, errors } = await commandLine.run(...args);
@@ -285,6 +286,14 @@ async function typeCommands(commandLine: Product, nodes: Product, folder: string
   } finally {
     await plant.stop();
   }
+}
+
+/** A young cluster still copies its slots, and says so. Only the faster of two runs would print that. */
+async function awaitReplicas(plant: Plant, nodes: Product): Promise<void> {
+  await eventually('no replica is missing', async () => {
+    const { out } = await nodes.run('status', '--json', '--node', plant.b.address);
+    return !out.includes('lack an in-sync replica');
+  });
 }
 
 async function prepare(plant: Plant, { call, clusterAlarms, defineService }: Product): Promise<void> {
