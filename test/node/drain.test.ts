@@ -449,6 +449,19 @@ describe('the handlers of a node that stops', () => {
     assert.deepEqual(seen, ['built-in', 'module']);
   });
 
+  for (const isShared of [false, true]) {
+    it(`handles the late event of a slow peer${isShared ? ' that a built-in subscription wants too' : ''}`, async () => {
+      const seen: unknown[] = [];
+      worker.bus.subscribe('/late', ({ value }) => void seen.push(value));
+      if (isShared) hostOf(worker).bus.subscribe('/*', () => undefined);
+      await begin('call', () => pause(5000));
+      cluster.network.faults.setEdge('home', 'worker', { delayMinMs: 1500, delayMaxMs: 1500 });
+      const report = leader.bus.publishConfirmed('/late', 1, { level: 'handled' });
+      void worker.stop();
+      assert.deepEqual([(await cluster.settle(report)).confirmed, seen], [['worker'], [1]]);
+    });
+  }
+
   it('lets a running handler observe an event of another node', async () => {
     const answer = firstValueFrom(worker.bus.observe('/answer'));
     const { result } = await begin('call', async () => void (await answer));

@@ -3,6 +3,7 @@ import { eventScenario } from '../../src/testing/event-scenario.js';
 
 /** Seeds that failed once, and the fault that was found by them: of the bus, or of its checker. */
 const fixedSeeds: Readonly<Record<number, string>> = {
+  29: 'a node that stopped confirmed a late event which no handler got',
   128: 'lanes with nothing to send used up the places kept for a lane that waits',
   203: 'the checker expected of a node what it had no link to learn of yet',
   275: 'a node was confirmed with its first copy, while another copy was on its way',

@@ -38,18 +38,27 @@ export class BusDrain {
     for (const part of this.#subscribers) this.#outlet.withdrawPart(part, 'events');
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
     for (const part of parts) part.leave();
-    if (parts.length > 0 && this.#outlet.peers().length > 0) {
-      const deadline = after(this.#clock.now(), timeoutMs);
-      await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
-      await sleep(this.#clock, Math.min(stragglersMs, timeoutMs));
-      await deliverArrived(this.#outlet, this.#clock, deadline);
-    }
-    // Peers go on sending the topics that a built-in subscription wants too.
+    const isAlone = parts.length === 0 || this.#outlet.peers().length === 0;
+    // A peer that has not heard of the withdrawal still counts on the subscriptions, so they stay open until the bus stops.
+    if (isAlone || (await this.#awaitPeers(timeoutMs))) this.#closeToPeers();
+    this.#goals = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
+  }
+
+  /** Waits until the peers know of the withdrawal, and for their last events. False if a peer may still send more. */
+  async #awaitPeers(timeoutMs: number): Promise<boolean> {
+    const deadline = after(this.#clock.now(), timeoutMs);
+    const isKnown = await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
+    await sleep(this.#clock, Math.min(stragglersMs, timeoutMs));
+    await deliverArrived(this.#outlet, this.#clock, deadline);
+    return isKnown;
+  }
+
+  /** Peers go on sending the topics that a built-in subscription wants too. */
+  #closeToPeers(): void {
     for (const part of this.#subscribers) {
       const { group } = part.options;
       if (group === undefined && !hasOwnLane(part.options) && !part.stopped) this.#core.delivery.keepLocal(part);
     }
-    this.#goals = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
   }
 
   /** True if a busy part has not ended as many events as it had at the withdrawal. */
