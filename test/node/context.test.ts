@@ -271,6 +271,19 @@ describe('the context', () => {
     }
   });
 
+  it('shares the answers of a cache within its keyScope, but not between logins or without a scope', async () => {
+    const cache = cacheCalls({ methods: ['outer/run'], ttlMs: 60_000, keyScope: ({ meta }) => meta['tenant'] });
+    await start({ context: true, rpc: { clientInterceptors: [cache] } });
+    let [runs, requests] = [0, 0];
+    await serve(() => (runs += 1));
+    const ask = (tenant?: string, headers = {}): Promise<unknown> => {
+      const meta = { tenant, request: String((requests += 1)) };
+      return cluster.settle(two.context.run({ meta }, () => two.rpc.client(outer).run(undefined, { headers })));
+    };
+    assert.deepEqual([await ask('acme'), await ask('acme', { trace: '1' }), await ask('other')], [1, 1, 2]);
+    assert.deepEqual([await ask('acme', { 'scalebus-user': 'ada' }), await ask(), await ask()], [3, 4, 5]);
+  });
+
   it('lets a middleware refuse all of the program, while interceptors still see built-in services', async () => {
     const services = new Set<string>();
     await start({

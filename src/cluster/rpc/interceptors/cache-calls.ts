@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
-import type { ClientInterceptor, OutgoingCall } from '../service-types.js';
+import type { ClientInterceptor, OutgoingCall, RegisterOptions } from '../service-types.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { readField } from '../../../core/errors.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
+import { userHeader, viaHeader } from '../../access/system-names.js';
+import { noTexts, readMeta, type Texts } from '../context-meta.js';
 import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `cacheCalls`. */
@@ -11,6 +13,8 @@ export interface CacheCallsOptions extends MethodSelection {
   readonly ttlMs: number;
   /** Memory for answers. Above it, the oldest answers are removed. @defaultValue 16 MiB */
   readonly bytesMax?: number;
+  /** Says who may share an answer, such as a user or a tenant. Without a string from it, calls need the same `meta` and headers. */
+  readonly keyScope?: NonNullable<RegisterOptions['keyScope']>;
   /** The clock, in milliseconds. Give the node's clock in a simulation. @defaultValue `performance.now` */
   readonly now?: () => number;
 }
@@ -29,12 +33,19 @@ export interface CallCache extends ClientInterceptor {
  */
 export function cacheCalls(options: CacheCallsOptions): CallCache {
   checkOptionNames(options, optionNames, 'cacheCalls');
-  const { methods, ttlMs, bytesMax = 16 * 1024 * 1024, now = () => performance.now() } = options;
+  const {
+    methods,
+    ttlMs,
+    bytesMax = 16 * 1024 * 1024,
+    now = () => performance.now(),
+    keyScope = () => undefined,
+  } = options;
   const isSelected = createMethodFilter(methods);
   checkNumber('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER);
   checkNumber('bytesMax', bytesMax, 1, Number.MAX_SAFE_INTEGER);
   checkFunction('now', now);
-  const answers = new Answers({ ttlMs, bytesMax, now });
+  checkFunction('keyScope', keyScope);
+  const answers = new Answers({ ttlMs, bytesMax, now, keyScope });
   const interceptor: ClientInterceptor = (call, next) =>
     call.kind === 'call' &&
     isSelected(call) &&
@@ -45,7 +56,7 @@ export function cacheCalls(options: CacheCallsOptions): CallCache {
   return Object.assign(interceptor, { clear: () => answers.clear(), stats: () => answers.stats() });
 }
 
-const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'now']);
+const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'keyScope', 'now']);
 /** An estimate of the memory of an entry beside its key and answer. */
 const entryBytes = 400;
 
@@ -94,8 +105,14 @@ class Answers {
 
   #keyOf({ service, method, input, options }: OutgoingCall): string {
     const { headers, node, instanceId, tags, key } = options;
-    const bytes = this.#codec.encode([service, method, input, headers, node, instanceId, tags, key]);
+    const bytes = this.#codec.encode([service, method, input, this.#ownerOf(headers), node, instanceId, tags, key]);
     return createHash('sha256').update(bytes).digest('base64');
+  }
+
+  /** As with idempotency keys, no scope joins two logins or edges. */
+  #ownerOf(headers: Texts = noTexts): unknown {
+    const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });
+    return typeof scope === 'string' ? [scope, headers[userHeader], headers[viaHeader]] : headers;
   }
 
   async #share(entry: Entry, load: () => Promise<Uint8Array>): Promise<Uint8Array> {
