@@ -81,6 +81,7 @@ export { readRegistryConfig } from './state/registry/registry-config.js';
 export { cacheCalls, type CacheCallsOptions, type CallCache } from './cluster/rpc/interceptors/cache-calls.js';
 export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/interceptors/fallback-calls.js';
 export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.js';
+export { notExecuted } from './cluster/rpc/not-executed.js';
 export { ClusterError, type ErrorCode, mayHaveRun } from './core/errors.js';
 export type { GivenLogger as Logger, LogFields, LogLevel } from './core/logger.js';
 export { segmentToText, topicSegment } from './core/topic.js';

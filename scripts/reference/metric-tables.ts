@@ -18,7 +18,7 @@ const tables: Readonly<Record<string, readonly string[]>> = {
   links: ['cluster/link', 'io/transport', 'cluster/table'],
   access: ['cluster/access'],
   bus: ['cluster/bus'],
-  calls: ['cluster/rpc'],
+  calls: ['cluster/rpc', 'features/idempotency'],
   telemetry: ['host'],
   storage: ['io/storage'],
   edges: ['features/edge'],

@@ -24,7 +24,7 @@ export interface ServerEnd {
   readonly isRefusal: boolean;
 }
 
-/** Writes an error. `ran` is false only when no handler was entered. */
+/** Writes an error. `ran` is false only when no handler was entered, or it has thrown `notExecuted`. */
 export function writeError(error: ClusterError, ran: boolean, origin: ErrorOrigin): ErrorMessage {
   return { code: streamCodeOf(error.code, ran), data: writeErrorBody(error, origin) };
 }

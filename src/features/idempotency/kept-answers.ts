@@ -6,6 +6,7 @@ import { userHeader, viaHeader } from '../../cluster/access/system-names.js';
 import type { Contexts } from '../../cluster/rpc/context-types.js';
 import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.js';
 import type { KeyedCall } from '../../cluster/rpc/idempotency-key.js';
+import { isNotExecuted } from '../../cluster/rpc/not-executed.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
 import { emptyBytes } from '../../core/bytes.js';
@@ -14,6 +15,7 @@ import { findDataFault, isPlainObject } from '../../core/data.js';
 import { readErrorBody, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError, readField, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
 import { sleep } from '../../core/time/waiting.js';
@@ -21,6 +23,8 @@ import { cautiousMs } from '../../core/time/cautious-time.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Registry } from '../../state/registry/api.js';
+import type { RegistryCommit } from '../../state/registry/api/registry-backend.js';
+import { idempotencyMetrics } from './idempotency-metrics.js';
 import {
   type Attempt,
   Bucket,
@@ -33,7 +37,7 @@ import {
 import { valueToText } from './value-to-text.js';
 
 /** What the answers of a node need. */
-export interface KeptAnswersParts extends Pick<NodeEnvironment, 'clock' | 'random' | 'secrets' | 'logger'> {
+export interface KeptAnswersParts extends Pick<NodeEnvironment, 'clock' | 'random' | 'secrets' | 'logger' | 'metrics'> {
   readonly node: string;
   readonly registry: Registry;
   readonly contexts: Contexts | undefined;
@@ -54,17 +58,19 @@ const refusals = {
   ],
   lost: ['remote', 'the node of the first call with this idempotency key went away; check what its handler has done'],
   'not-kept': ['too-large', 'the handler has run for this idempotency key, but its answer could not be kept'],
-  full: ['overloaded', 'the store of idempotency keys is full; try later, or lower keepAnswersMs'],
+  full: ['overloaded', 'too many calls with idempotency keys are running; try later'],
 } as const;
 
 /** Runs a handler once for each idempotency key. */
 export class KeptAnswers {
   readonly #parts: KeptAnswersParts;
   readonly #running = new Set<AbortController>();
+  readonly #log: LimitedLog;
   #isStopped = false;
 
   constructor(parts: KeptAnswersParts) {
     this.#parts = parts;
+    this.#log = new LimitedLog(parts.logger, parts.clock, 1);
   }
 
   /** See `AnswerStore`. */
@@ -123,12 +129,25 @@ export class KeptAnswers {
     const { registry, node } = this.#parts;
     const session = await registry.session();
     try {
-      return (await registry.commit(bucket.begin(attempt, session.id, node))).committed;
+      return await this.#commit(attempt, bucket, bucket.begin(attempt, session.id, node));
     } catch (error) {
       // The commit may have happened, and then repetitions would wait for a handler that never runs.
       await this.#end(attempt, undefined);
       throw error;
     }
+  }
+
+  async #commit(attempt: Attempt, bucket: Bucket, commit: RegistryCommit): Promise<boolean> {
+    const { committed } = await this.#parts.registry.commit(commit);
+    const count = committed ? bucket.listEvicted(attempt).length : 0;
+    if (count === 0) return committed;
+    idempotencyMetrics.evicted.in(this.#parts.metrics).add(count);
+    this.#log.warn(
+      'the store of idempotency keys is full and evicts the oldest, so a late repetition runs its handler again; ' +
+        'lower keepAnswersMs of busy services, or return smaller answers',
+      { count },
+    );
+    return true;
   }
 
   async #run(attempt: Attempt, call: KeyedCall): Promise<unknown> {
@@ -141,10 +160,7 @@ export class KeptAnswers {
     try {
       value = await this.#runLimited(call);
     } catch (thrown) {
-      const error = ClusterError.from(thrown, 'remote');
-      const text = bytesToText(writeErrorBody(error, { node: this.#parts.node, exposeStacks: false }));
-      const isDeclared = typeof readField(error.details, 'code') === 'string';
-      await this.#end(attempt, { kind: isDeclared ? 'declared' : 'error', text });
+      await this.#end(attempt, isNotExecuted(thrown) ? undefined : thrownToOutcome(thrown, this.#parts.node));
       throw thrown;
     }
     await this.#end(attempt, valueToOutcome(value));
@@ -191,7 +207,8 @@ export class KeptAnswers {
     // A claim that stays would block its key, so the end of the time counts only after the session has ended.
     for (let round = 0; !this.#isStopped && (clock.now() < untilMs || registry.state !== 'lost'); round += 1) {
       try {
-        if ((await registry.commit((await this.#read(attempt)).end(attempt, outcome))).committed) return;
+        const bucket = await this.#read(attempt);
+        if (await this.#commit(attempt, bucket, bucket.end(attempt, outcome))) return;
       } catch (error) {
         logger.debug('the answer for an idempotency key is not stored yet', { error });
         onFailure();
@@ -207,6 +224,12 @@ export class KeptAnswers {
 
 function toName(bytes: Uint8Array): string {
   return bytesToBase64(bytes).replaceAll('/', '_').replaceAll('+', '-');
+}
+
+function thrownToOutcome(thrown: unknown, node: string): Outcome {
+  const error = ClusterError.from(thrown, 'remote');
+  const text = bytesToText(writeErrorBody(error, { node, exposeStacks: false }));
+  return { kind: typeof readField(error.details, 'code') === 'string' ? 'declared' : 'error', text };
 }
 
 function valueToOutcome(value: unknown): Outcome {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
 import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.js';
+import { silentLogger } from '../../../src/core/logger.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.js';
 import { valueToText } from '../../../src/features/idempotency/value-to-text.js';
@@ -9,9 +10,11 @@ import {
   call,
   type CallContext,
   type CallOptions,
+  ClusterError,
   defineError,
   defineService,
   type NodeOptions,
+  notExecuted,
   oneWay,
 } from '../../../src/index.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -246,20 +249,58 @@ describe('a call with an idempotency key', () => {
     assert.equal(runs, 0);
   });
 
-  it('finds no capacity in a full bucket, until its keys have expired', () => {
-    const value = JSON.stringify({
-      format: 1,
-      input: 'i',
-      untilMs: 10,
-      outcome: { kind: 'value', text: 'x'.repeat(16_384) },
-    });
-    const entries = ['/b/1', '/b/2'].map((path) => ({ path, value, revision: 1, created: 1 }));
+  it('is free again after its handler has said that it did nothing', async () => {
+    await start();
+    work = () => Promise.reject(notExecuted(new ClusterError('no-responders', 'the bank restarts')));
+    await assert.rejects(pay('a'), { code: 'no-responders', ran: false });
+    // This one is retried by the caller's node.
+    work = () => (runs === 2 ? Promise.reject(notExecuted(new Error('no connection'))) : runs);
+    assert.deepEqual([await pay('b'), await pay('a')], [3, 3]);
+  });
+
+  it('stays taken if its handler only passes on that a nested call did nothing', async () => {
+    await start();
+    serve('home');
+    const refusal = notExecuted(new ClusterError('no-responders', 'the bank restarts'));
+    work = ({ method }) => (method === 'pay' ? client().set(5, { node: 'home' }) : Promise.reject(refusal));
+    await assert.rejects(pay('home'), { code: 'no-responders', ran: true });
+    await assert.rejects(pay('a'), { details: { idempotency: 'replayed' } });
+  });
+
+  it('evicts the oldest key of a full bucket, with a warning', async () => {
+    const warnings: string[] = [];
+    await start({ ...home, logger: { ...silentLogger, warn: (text: string) => void warnings.push(text) } });
+    serve('home');
+    const { registry } = cluster.node('home');
+    const listKeys = async () =>
+      (await cluster.settle(registry.list('/scalebus/idempotency'))).entries.map(({ path }) => path);
+    // It leaves only the key of its bucket behind.
+    work = () => Promise.reject(notExecuted(declined.create({ left: 0 })));
+    await assert.rejects(pay('home'), declined.is);
+    const [bucket] = await listKeys();
+    const [older, newer] = [`${bucket}/z`, `${bucket}/a`];
+    for (const path of [older, newer]) await cluster.settle(registry.put(path, createRecord(Number.MAX_SAFE_INTEGER)));
+    work = () => runs;
+    assert.deepEqual([await pay('home'), await pay('a')], [2, 2]);
+    const keys = await listKeys();
+    assert.deepEqual([keys.includes(older), keys.includes(newer)], [false, true]);
+    assert.equal(warnings.filter((text) => text.includes('evicts the oldest')).length, 1);
+  });
+
+  it('deletes expired keys before it evicts any, and evicts none whose handler runs', () => {
+    const entries = ['/b/1', '/b/2'].map((path) => ({ path, value: createRecord(10), revision: 1, created: 1 }));
+    const claims = entries.map(({ path }) => ({
+      path: `${path}/claim`,
+      value: 'a',
+      revision: 1,
+      created: 1,
+      session: 's',
+    }));
     const attempt: Attempt = { path: '/b/3', id: 'id', input: 'i', idempotent: false, keepMs: 10 };
-    const [full, expired] = [new Bucket('/b', entries, 9), new Bucket('/b', entries, 10)];
-    assert.deepEqual(
-      [full.decide(attempt).kind, full.decide({ ...attempt, path: '/b/1' }).kind, expired.decide(attempt).kind],
-      ['full', 'value', 'run'],
-    );
+    const [running, expired] = [new Bucket('/b', [...entries, ...claims], 9), new Bucket('/b', entries, 10)];
+    assert.deepEqual([running.decide(attempt).kind, expired.decide(attempt).kind], ['full', 'run']);
+    assert.deepEqual([running.listEvicted(attempt), expired.listEvicted(attempt)], [[], []]);
+    assert.equal(new Bucket('/b', entries, 9).decide({ ...attempt, path: '/b/1' }).kind, 'value');
     const deletes = expired.begin(attempt, 'session', 'a').writes.filter(({ type }) => type === 'delete');
     assert.deepEqual(
       deletes.map(({ path }) => path),
@@ -267,3 +308,8 @@ describe('a call with an idempotency key', () => {
     );
   });
 });
+
+/** Two of them fill a bucket. */
+function createRecord(untilMs: number): string {
+  return JSON.stringify({ format: 1, input: 'i', untilMs, outcome: { kind: 'value', text: 'x'.repeat(16_384) } });
+}

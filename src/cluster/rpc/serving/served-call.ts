@@ -19,6 +19,7 @@ import type { CallScope, ScopedCall } from '../call-scope.js';
 import { CreditedQueue } from '../credited-queue.js';
 import { type AnswerStore, idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
 import type { Live, LiveList } from '../../../core/collections/live-list.js';
+import { isNotExecuted } from '../not-executed.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
 import { checkValue, checkValueNow } from './schema-check.js';
 import type { CallContext, ServerInterceptor } from '../service-types.js';
@@ -40,7 +41,7 @@ export interface AnswerPort {
   /** Sends the only answer. Throws `invalid-value` when the codec refuses it. */
   answer(value: unknown): void;
   complete(): void;
-  /** `ran` is false when no handler was entered. */
+  /** `ran` is false when no handler was entered, or it has thrown `notExecuted`. */
   fail(error: ClusterError, ran: boolean): void;
   /** Allows the caller more items of its own. */
   request(count: number): void;
@@ -309,7 +310,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     failed.add();
     if (kind === 'one-way') this.#shared.unheard(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
-    this.#port.fail(reason, this.#entered);
+    this.#port.fail(reason, this.#entered && !(kind === 'call' && isNotExecuted(error)));
     // A source that is still being read learns from the signal that it can stop.
     this.#end(this.#pump === undefined ? undefined : reason);
   }

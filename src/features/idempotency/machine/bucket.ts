@@ -4,7 +4,7 @@ import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../stat
 
 /** Keys are spread over this many buckets. One read of a bucket finds a key, the capacity that is left, and what has expired. */
 export const bucketCount = 1024;
-/** A bucket of this size takes no new key, so that calls cannot fill the registry. */
+/** A bucket of this size evicts its oldest keys, so that calls cannot fill the registry. */
 const bucketBytesMax = 32_768;
 /** The longest stored answer. A bucket has capacity for one more beyond its limit. */
 export const outcomeBytesMax = 16_384;
@@ -28,7 +28,7 @@ export interface Attempt {
   readonly keepMs: number;
 }
 
-/** What a call does next. `lost`: the node of the first call went away, and has stored no outcome. */
+/** What a call does next. `lost`: the node of the first call went away, and has stored no outcome. `full`: no key of the bucket can be evicted. */
 export interface Step {
   readonly kind: Outcome['kind'] | 'run' | 'wait' | 'reused' | 'lost' | 'full';
   readonly text?: string;
@@ -55,6 +55,8 @@ export class Bucket {
   readonly #paths: ReadonlySet<string>;
   readonly #records = new Map<string, KeyRecord | undefined>();
   readonly #expired: string[] = [];
+  /** The records whose handlers no longer run. */
+  readonly #ended: RegistryEntry[] = [];
   readonly #bytes: number = 0;
 
   /** Records expire by `cautiousMs`. */
@@ -66,18 +68,22 @@ export class Bucket {
     for (const entry of entries) {
       if (entry.path === path || entry.session !== undefined) continue;
       const record = readRecord(entry.value);
-      if (record !== undefined && record.untilMs <= cautiousMs && !this.#paths.has(toClaimPath(entry.path))) {
+      const isEnded = record !== undefined && !this.#paths.has(toClaimPath(entry.path));
+      if (isEnded && record.untilMs <= cautiousMs) {
         this.#expired.push(entry.path);
         continue;
       }
       this.#records.set(entry.path, record);
-      this.#bytes += entry.path.length + utf8Length(entry.value);
+      if (isEnded) this.#ended.push(entry);
+      this.#bytes += countBytes([entry]);
     }
   }
 
   /** Throws `incompatible` for a record of another format. */
   decide({ path, input, idempotent }: Attempt): Step {
-    if (!this.#records.has(path)) return { kind: this.#bytes < bucketBytesMax ? 'run' : 'full' };
+    if (!this.#records.has(path)) {
+      return { kind: this.#bytes - countBytes(this.#ended) < bucketBytesMax ? 'run' : 'full' };
+    }
     const record = this.#records.get(path);
     if (record === undefined) throw new ClusterError('incompatible', `this release cannot read the record ${path}`);
     if (record.input !== input) return { kind: 'reused' };
@@ -86,22 +92,36 @@ export class Bucket {
     return idempotent && step.kind !== 'value' && step.kind !== 'declared' ? { kind: 'run' } : step;
   }
 
+  /** The keys that the next commit of an attempt deletes before their time. The revision gives their order, whatever the clocks say. */
+  listEvicted({ path }: Attempt): readonly RegistryEntry[] {
+    const evicted: RegistryEntry[] = [];
+    let bytes = this.#bytes;
+    for (const entry of this.#ended.toSorted((one, other) => one.revision - other.revision)) {
+      if (bytes < bucketBytesMax || evicted.length === deletesMax) break;
+      if (entry.path === path) continue;
+      evicted.push(entry);
+      bytes -= countBytes([entry]);
+    }
+    return evicted;
+  }
+
   /** Takes the key for an attempt. */
   begin(attempt: Attempt, session: string, node: string): RegistryCommit {
     const claim: RegistryWrite = { type: 'put', path: toClaimPath(attempt.path), value: node, session };
-    return this.#commit([this.#put(attempt), claim]);
+    return this.#commit(attempt, [this.#put(attempt), claim]);
   }
 
-  /** Stores the outcome. Without one, the handler has not run and the key becomes free; a `begin` that is still on its way then fails. */
+  /** Stores the outcome. Without one, the handler has done nothing and the key becomes free; a `begin` that is still on its way then fails. */
   end(attempt: Attempt, outcome: Outcome | undefined): RegistryCommit {
     const { path, id } = attempt;
     const record = this.#records.get(path);
-    if (record?.attempt !== id || record.outcome !== undefined) return this.#commit([]);
+    if (record?.attempt !== id || record.outcome !== undefined) return this.#commit(attempt, []);
     const release: RegistryWrite = { type: 'delete', path: toClaimPath(path) };
-    if (outcome === undefined) return this.#commit([{ type: 'delete', path }, release]);
+    if (outcome === undefined) return this.#commit(attempt, [{ type: 'delete', path }, release]);
     const bytes = utf8Length(JSON.stringify(outcome.text ?? ''));
-    const fits = bytes <= outcomeBytesMax && this.#bytes + bytes <= bucketBytesMax + outcomeBytesMax;
-    return this.#commit([this.#put(attempt, fits ? outcome : { kind: 'not-kept' }), release]);
+    const keptBytes = this.#bytes - countBytes(this.listEvicted(attempt));
+    const fits = bytes <= outcomeBytesMax && keptBytes + bytes <= bucketBytesMax + outcomeBytesMax;
+    return this.#commit(attempt, [this.#put(attempt, fits ? outcome : { kind: 'not-kept' }), release]);
   }
 
   #put({ path, id, input, keepMs }: Attempt, outcome?: Outcome): RegistryWrite {
@@ -110,14 +130,19 @@ export class Bucket {
     return { type: 'put', path, value: JSON.stringify(record) };
   }
 
-  #commit(writes: readonly RegistryWrite[]): RegistryCommit {
+  #commit(attempt: Attempt, writes: readonly RegistryWrite[]): RegistryCommit {
     const expired = this.#expired.filter((path) => writes.every((write) => write.path !== path));
-    const deletes = expired.slice(0, deletesMax).map((path): RegistryWrite => ({ type: 'delete', path }));
+    const paths = [...this.listEvicted(attempt).map(({ path }) => path), ...expired];
+    const deletes = paths.slice(0, deletesMax).map((path): RegistryWrite => ({ type: 'delete', path }));
     return {
       conditions: [{ path: this.#path, revision: this.#revision }],
       writes: [{ type: 'put', path: this.#path, value: '' }, ...writes, ...deletes],
     };
   }
+}
+
+function countBytes(entries: readonly RegistryEntry[]): number {
+  return entries.reduce((sum, { path, value }) => sum + path.length + utf8Length(value), 0);
 }
 
 function readRecord(text: string): KeyRecord | undefined {

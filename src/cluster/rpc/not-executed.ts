@@ -1,0 +1,17 @@
+import { ClusterError, notRun } from '../../core/errors.js';
+
+/** Global, because a program may have loaded this package twice. It is not sent, so the error of a nested call never has it. */
+const mark = Symbol.for('scalebus.not-executed');
+
+/**
+ * The error by which the handler of a `call` says that it has changed nothing. Its idempotency key is free again, and `mayHaveRun` is
+ * false for its caller. A `ClusterError` keeps its code, and any other cause becomes `unavailable`.
+ */
+export function notExecuted(cause: unknown): ClusterError {
+  return Object.defineProperty(notRun(ClusterError.from(cause, 'unavailable')), mark, { value: true });
+}
+
+/** `ran: false` is not enough: a handler may pass such an error on after it has done something. */
+export function isNotExecuted(thrown: unknown): boolean {
+  return typeof thrown === 'object' && thrown !== null && mark in thrown;
+}

@@ -1,0 +1,9 @@
+import { declareCounter } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of idempotency keys. */
+export const idempotencyMetrics = {
+  evicted: declareCounter(
+    'scalebus_rpc_keys_evicted_total',
+    'Idempotency keys that this node evicted from a full store',
+  ),
+};
