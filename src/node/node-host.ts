@@ -2,6 +2,7 @@ import type { Observable } from 'rxjs';
 import { defer } from 'rxjs/internal/observable/defer';
 import { takeUntil } from 'rxjs/internal/operators/takeUntil';
 import { Subject } from 'rxjs/internal/Subject';
+import { inSubscriberContext } from '../cluster/rpc/emit-in.js';
 import type { EventBus } from '../cluster/bus/event-bus.js';
 import type { ClusterWatch, Member, PartitionState } from '../cluster/membership/api.js';
 import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.js';
@@ -158,11 +159,11 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   get members$(): Observable<MembersEvent> {
-    return defer(() => membersStream(this.#tagged()).pipe(takeUntil(this.#ended)));
+    return defer(() => membersStream(this.#tagged()).pipe(takeUntil(this.#ended), inSubscriberContext));
   }
 
   get partition$(): Observable<PartitionState> {
-    return defer(() => partitionStream(this.cluster).pipe(takeUntil(this.#ended)));
+    return defer(() => partitionStream(this.cluster).pipe(takeUntil(this.#ended), inSubscriberContext));
   }
 
   members(): readonly Member[] {

@@ -279,7 +279,8 @@ export class BusCore implements EventBus {
     // Checked now, so that the caller sees the error and not the first observer.
     resolveSubscribeOptions(options);
     createSubscriptionFilter(patterns, options.only);
-    return createObservable((...args) => this.#open(...args), patterns, options);
+    const contexts = builtIn in options ? undefined : this.#deps.contexts;
+    return createObservable((...args) => this.#open(...args), patterns, options, contexts);
   }
 
   request(topic: string, value: unknown, given: BusRequestOptions = noOptions): Promise<BusEvent> {

@@ -1,5 +1,6 @@
 import { Observable } from 'rxjs/internal/Observable';
 import { ClusterError } from '../../core/errors.js';
+import type { NodeContexts } from '../rpc/node-contexts.js';
 import { findConversion } from './event-conversion.js';
 import { createSubscriptionFilter } from './subscription-filter.js';
 import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOptions } from './api.js';
@@ -35,6 +36,7 @@ export function createObservable(
   open: OpenSubscription,
   patterns: string | readonly string[],
   options: SubscribeOptions,
+  contexts: NodeContexts | undefined,
 ): BusObservable {
   if (options.overflow === 'block') {
     throw new ClusterError(
@@ -60,7 +62,7 @@ export function createObservable(
       subscription.stop();
     };
   });
-  return Object.assign(observable, {
+  return Object.assign(contexts?.observed.guard(observable) ?? observable, {
     async ready(readyOptions?: Parameters<BusSubscription['ready']>[0]): Promise<void> {
       await Promise.all([...live].map(({ subscription }) => subscription.ready(readyOptions)));
     },

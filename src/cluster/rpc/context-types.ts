@@ -1,3 +1,5 @@
+import type { Observable } from 'rxjs';
+
 /** What belongs to the request that the running code works for. */
 export interface RequestContext {
   /** Texts that pass on to everything that this code sends. Only programs on nodes can set them. */
@@ -41,10 +43,21 @@ export interface ContextOptions {
 /** Runs around each handler of the program. `next` runs the handler and returns its result, which may be a promise. */
 export type Middleware = (context: HandlerContext, next: (options?: ContextOptions) => unknown) => unknown;
 
+/** What a callback returns through `keep`. */
+export type Kept<Result> = Result extends Observable<infer Item> | AsyncIterable<infer Item>
+  ? Observable<Item>
+  : Result;
+
 /** The contexts of a node. They need its option `context` or `middleware`. */
 export interface Contexts {
   /** `undefined` outside of handlers and of `run`. */
   current(): RequestContext | undefined;
   /** Runs `work`, and all that it starts, in a new context. Throws `invalid-options`, and `too-large` for too much `meta`. */
   run<Result>(options: ContextOptions, work: () => Result): Result;
+  /**
+   * Wraps the callback of an RxJS operator, so that it runs in the context of its event, as in `concatMap(keep((event) => save(event)))`. An
+   * Observable or async iterable that it returns is read in that context too. The wrapper throws `invalid-value` for anything but an event
+   * of this node's `observe`.
+   */
+  keep<Event, Result>(work: (event: Event) => Result): (event: Event) => Kept<Result>;
 }

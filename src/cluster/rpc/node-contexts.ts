@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
+import type { Logger } from '../../core/logger.js';
 import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
 import { utf8Length } from '../../core/text.js';
 import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
@@ -8,7 +9,8 @@ import { isSystemService } from '../access/system-names.js';
 import type { CallScope, ScopedCall } from './call-scope.js';
 import { isAbortSignal } from './calling/call-options.js';
 import { areSound, mergeMeta, noTexts, readMeta, type Texts, withMeta } from './context-meta.js';
-import type { ContextOptions, Contexts, HandlerContext, Middleware, RequestContext } from './context-types.js';
+import type { ContextOptions, Contexts, HandlerContext, Kept, Middleware, RequestContext } from './context-types.js';
+import { ObservedContexts } from './observed-contexts.js';
 import { OpenContext, type WorkLimit } from './open-context.js';
 import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
 
@@ -25,23 +27,33 @@ export interface HandlerRun
 
 /** Gives each handler of the program its context and its middleware, and passes the context on. Only a node that has asked for it has one. */
 export class NodeContexts implements Contexts {
+  readonly observed: ObservedContexts;
   readonly #scope: CallScope;
   readonly #clock: Clock;
   readonly #middleware: readonly Middleware[];
 
-  constructor(scope: CallScope, clock: Clock, middleware: readonly Middleware[]) {
+  constructor(scope: CallScope, clock: Clock, middleware: readonly Middleware[], logger: Logger) {
+    this.observed = new ObservedContexts(scope, logger);
     this.#scope = scope;
     this.#clock = clock;
     this.#middleware = middleware;
   }
 
   current(): RequestContext | undefined {
-    return this.#scope.context;
+    const { context } = this.#scope;
+    if (context !== undefined) this.observed.warnIfLost(context);
+    return context;
   }
 
   run<Result>(options: ContextOptions, work: () => Result): Result {
     checkFunction('the work', work);
     return this.#scope.runIn(this.#derive(this.#scope.context, options), work);
+  }
+
+  keep<Event, Result>(work: (event: Event) => Result): (event: Event) => Kept<Result>;
+  keep(work: (event: unknown) => unknown): (event: unknown) => unknown {
+    checkFunction('the work', work);
+    return (event) => this.observed.restore(event, () => work(event));
   }
 
   /** Runs a handler in the context that has arrived. Nothing of the context around it counts, so that one node behaves like two. */
@@ -78,7 +90,7 @@ export class NodeContexts implements Contexts {
 
   /** The options with the current `meta` in their headers. */
   addMeta<Options extends { readonly headers?: Texts | undefined }>(options: Options): Options {
-    const headers = withMeta(options.headers, this.#scope.context?.meta ?? noTexts);
+    const headers = withMeta(options.headers, this.current()?.meta ?? noTexts);
     return headers === options.headers ? options : { ...options, headers };
   }
 
@@ -135,10 +147,13 @@ export class NodeContexts implements Contexts {
 /** `node.context` without the option. */
 export const noContexts: Contexts = {
   current: () => undefined,
-  run: () => {
-    throw new ClusterError('invalid-options', 'this node passes no context on: give createNode the option context');
-  },
+  run: refuseContext,
+  keep: refuseContext,
 };
+
+function refuseContext(): never {
+  throw new ClusterError('invalid-options', 'this node passes no context on: give createNode the option context');
+}
 
 const optionNames = new Set<keyof ContextOptions>(['meta', 'signal', 'timeoutMs', 'detached']);
 

@@ -62,6 +62,7 @@ import type { LinkAccounts } from './serving/link-accounts.js';
 import { RpcServer } from './serving/rpc-server.js';
 import type { ServedCall, ServingContext } from './serving/served-call.js';
 import { TurnClock } from './turn-clock.js';
+import { inSubscriberContext } from './emit-in.js';
 
 /** What the calls of a node need. */
 export interface NodeRpcDeps {
@@ -128,7 +129,7 @@ export class NodeRpc implements RpcManager, Startable {
     const deadlines = new TimerWheel(clock);
     const turn = new TurnClock(clock);
     const scope = new CallScope(resolved, turn);
-    this.contexts = middleware && new NodeContexts(scope, clock, middleware);
+    this.contexts = middleware && new NodeContexts(scope, clock, middleware, logger);
     this.#options = this.contexts === undefined ? resolved : withContexts(resolved, this.contexts);
     this.#scope = scope;
     const origin = { node: links.self.name, exposeStacks: this.#options.exposeStacks };
@@ -280,7 +281,7 @@ export class NodeRpc implements RpcManager, Startable {
         unlisten();
         unlistenStop();
       };
-    });
+    }).pipe(inSubscriberContext);
   }
 
   async whenAvailable(contract: ServiceContract, options: WaitOptions = {}): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
+import { inSubscriberContext } from '../../cluster/rpc/emit-in.js';
 import { CancelSource } from '../../core/cancel.js';
 import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
 import { checkJson, checkName } from '../../core/stored-values.js';
@@ -63,7 +64,7 @@ export class CollectionHandle {
   observe<T>(
     toEvents: (changes: readonly ReplicaChange[], replica: Replica, isFirst: boolean) => readonly T[],
   ): Stream<T> {
-    return new Observable((subscriber) => {
+    return new Observable<T>((subscriber) => {
       const cancel = new CancelSource();
       let isFirst = true;
       const tell = (changes: readonly ReplicaChange[], replica: Replica): void => {
@@ -77,7 +78,7 @@ export class CollectionHandle {
           (error: unknown) => subscriber.error(error),
         );
       return () => cancel.cancel();
-    });
+    }).pipe(inSubscriberContext);
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
+import { inSubscriberContext } from '../../cluster/rpc/emit-in.js';
 import { onAbort } from '../../core/abort-listener.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { ClusterError } from '../../core/errors.js';
@@ -134,6 +135,9 @@ export class NodeRegistry implements Registry {
   }
 
   #observe<T>(open: (registry: Registry) => Observable<T>): Observable<T> {
-    return defer(() => this.load()).pipe(mergeMap(({ registry }) => open(registry)));
+    return defer(() => this.load()).pipe(
+      mergeMap(({ registry }) => open(registry)),
+      inSubscriberContext,
+    );
   }
 }

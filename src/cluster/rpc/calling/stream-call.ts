@@ -3,11 +3,13 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
 import type { WheelEntry } from '../../../core/time/timer-wheel.js';
+import { isSystemService } from '../../access/system-names.js';
 import type { ActiveCall } from './call-queue.js';
 import { nameCall, rejectAtCaller } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';
 import { findSizeFault } from '../payload-size.js';
+import { captureEntry, type EnterContext } from '../emit-in.js';
 import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.js';
 import type { FailedAttempt } from '../remote-error.js';
 import type { CallOptions } from '../service-types.js';
@@ -42,6 +44,8 @@ export interface StreamCallParts {
 export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, ActiveCall {
   readonly #parts: StreamCallParts;
   readonly #receiver: ItemReceiver<unknown>;
+  /** On a node with contexts, the caller's. Items and credit arrive in that of the handler, or of whoever has opened the link. */
+  readonly #enter: EnterContext | undefined;
   readonly deadlineAt: MonotonicMs;
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
@@ -64,8 +68,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
 
   constructor(parts: StreamCallParts, receiver: ItemReceiver<unknown>) {
     this.#parts = parts;
-    this.#receiver = receiver;
-    this.#startedAt = parts.method.shared.clock.now();
+    const { shared, service } = parts.method;
+    this.#enter = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
+    this.#receiver = this.#enter === undefined ? receiver : receiveIn(receiver, this.#enter);
+    this.#startedAt = shared.clock.now();
     this.deadlineAt = after(this.#startedAt, parts.plan.timeoutMs);
   }
 
@@ -135,13 +141,12 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   credited(): void {
     if (this.#ended || this.#parts.method.kind !== 'channel') return;
     this.#flowing = true;
-    if (this.#pump === undefined) this.#startPump();
-    else this.#pump.credited();
+    this.#asCaller(() => (this.#pump === undefined ? this.#startPump() : this.#pump.credited()));
   }
 
   stopped(): void {
     // Until then, another attempt may still need the items.
-    if (this.#flowing) this.#pump?.stop();
+    if (this.#flowing) this.#asCaller(() => this.#pump?.stop());
   }
 
   get isInput(): boolean {
@@ -253,6 +258,11 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     return { remainingMs: timeoutMs === Number.POSITIVE_INFINITY ? 0 : Math.max(1, Math.ceil(left)), depth, headers };
   }
 
+  #asCaller(work: () => void): void {
+    if (this.#enter === undefined) work();
+    else this.#enter(work);
+  }
+
   #startPump(): void {
     const pump = startPump(this.#parts.input, this);
     if (this.#ended) pump.stop();
@@ -314,8 +324,21 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     shared.active.delete(this);
     shared.deadlines.cancel(this);
     this.#parts.plan.abort?.stop();
-    if (this.#pump !== undefined) this.#pump.stop();
-    else if (this.#parts.method.kind === 'channel') releaseSource(this.#parts.input);
+    if (this.#parts.method.kind === 'channel') this.#asCaller(() => this.#stopInput());
+  }
+
+  #stopInput(): void {
+    if (this.#pump === undefined) releaseSource(this.#parts.input);
+    else this.#pump.stop();
     this.#abort?.abort();
   }
+}
+
+function receiveIn(receiver: ItemReceiver<unknown>, enter: EnterContext): ItemReceiver<unknown> {
+  return {
+    held: receiver.held,
+    item: (value) => enter(() => receiver.item(value)),
+    ended: () => enter(() => receiver.ended()),
+    failed: (error, reject) => enter(() => receiver.failed(error, reject)),
+  };
 }
