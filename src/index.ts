@@ -271,6 +271,7 @@ export type {
   StreamEvent,
   StreamGap,
   StreamInfo,
+  StreamOpenOptions,
   StreamReading,
   StreamRetention,
   StreamSettings,

@@ -15,6 +15,8 @@ export interface FeatureHost<Options = unknown> extends HostNode {
   readonly storage: OpenStorage | undefined;
   /** Cancelled by `stop()`, so that a start which still waits for other nodes ends. */
   readonly stopAsked: CancelToken;
+  /** Aborted when the shutdown begins. */
+  readonly stopping: AbortSignal;
   /** Starts a feature, once and after its needs. The node stops it before them. */
   use<Running>(feature: FeatureRef<Running, unknown>): Promise<Running>;
   /** The feature if it has started. It starts nothing. */

@@ -39,8 +39,8 @@ export interface Streams {
    * `partitions` and `keyLevels` keep theirs too, and never change (`invalid-options`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
-  /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. */
-  open(name: string): Promise<EventStream>;
+  /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. With `wait`, it does so only after that time. */
+  open(name: string, options?: StreamOpenOptions): Promise<EventStream>;
   /** All streams that the cluster has, and where they live. */
   list(): Promise<readonly StreamInfo[]>;
   /**
@@ -276,4 +276,14 @@ export interface ConsumerInfo {
   readonly deadLettered: number;
   /** Programs that take events now. */
   readonly members: number;
+}
+
+/** Options of `streams.open`. */
+export interface StreamOpenOptions {
+  /** How long to wait until some node defines the stream. A shutdown of this node ends the wait with `stopped`. @defaultValue no wait */
+  readonly wait?: Duration;
+  /** `wait` in milliseconds. */
+  readonly waitMs?: number;
+  /** Ends the wait with `cancelled`. */
+  readonly signal?: AbortSignal;
 }

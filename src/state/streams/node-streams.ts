@@ -1,13 +1,24 @@
+import { findGivenMs } from '../../config/given-time.js';
+import { onAbort } from '../../core/abort-listener.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
-import { checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
+import { waitMaxMs } from '../../core/limits.js';
+import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { partitionName } from '../../core/partition.js';
 import { findRendezvous } from '../../core/rendezvous.js';
 import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
-import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
+import type {
+  EventStream,
+  LaterOptions,
+  StreamDefinition,
+  StreamSettings,
+  StreamInfo,
+  StreamOpenOptions,
+  Streams,
+} from './api.js';
 import { AloneTurns } from './consumers/alone-turns.js';
 import { isDiskError } from './copies/disk-trouble.js';
 import type { Sinks } from '../sinks/api.js';
@@ -56,6 +67,8 @@ export interface NodeStreamsParts
   readonly scheduler?: Pick<CopiedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
+  /** Aborted when the shutdown of the node begins. */
+  readonly stopping?: AbortSignal;
   readonly codec: Codec;
   readonly decoder: NodeStreamParts['decoder'];
   readonly heapLimitBytes?: number | undefined;
@@ -85,6 +98,7 @@ const creatorWaitMs = 15_000;
 /** How long a call waits to learn whether a stream without a leader is given up. */
 const registryWaitMs = 250;
 const askAgainMs = 100;
+const openNames = new Set(['wait', 'waitMs', 'signal']);
 
 /** The streams of the cluster, as a program on this node uses them. */
 export class NodeStreams implements Streams {
@@ -312,9 +326,11 @@ export class NodeStreams implements Streams {
     return this.#parts;
   }
 
-  async open(name: string): Promise<EventStream> {
+  async open(name: string, options?: StreamOpenOptions): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     await this.#forgetAll(name);
+    // `names.map(streams.open)` passes an index.
+    if (options !== undefined && typeof options !== 'number') await this.#waitUntilDefined(name, options);
     const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
     if (this.partitions.isBeingRemoved(name)) throw new ClusterError('not-found', `stream ${name} is being removed`);
     // This node may have heard only of the first partitions of a new stream.
@@ -323,6 +339,25 @@ export class NodeStreams implements Streams {
     if (this.#isKnown(name)) return this.#use(name);
     if (replica !== undefined) throw unservedError(name, replica);
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
+  }
+
+  async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<void> {
+    checkOptionNames(options, openNames, 'streams.open');
+    const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
+    checkNumber('waitMs', waitMs, 0, waitMaxMs);
+    const { clock, directory, stopping } = this.#parts;
+    const signals = [options.signal, stopping].filter((signal) => signal !== undefined);
+    const isDefined = (): boolean => this.#isKnown(name) && !this.partitions.isBeingRemoved(name);
+    const findAborted = (): AbortSignal | undefined => signals.find(({ aborted }) => aborted);
+    await waitUntil(
+      clock,
+      waitMs,
+      () => isDefined() || findAborted() !== undefined,
+      (look) => directory.listen(look),
+      ...signals.map((signal) => (look: () => void) => onAbort(signal, look)),
+    );
+    const aborted = findAborted();
+    if (aborted !== undefined && !isDefined()) throw ClusterError.from(aborted.reason, 'cancelled');
   }
 
   async list(): Promise<readonly StreamInfo[]> {

@@ -189,6 +189,7 @@ function createStreams(
   const isSilent = (node: string): boolean => links.watch.measureUnansweredMs(node) > 0;
   const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
   const more = {
+    stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
     findEarlierMember: () => findEarlierMember(host),
   };
