@@ -1,9 +1,12 @@
 import { copiesOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
+import { RoleSuccession } from '../../state/placement/api/role-succession.js';
+import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
 import { placement } from '../../state/placement/feature.js';
 import type { SharedData } from './api.js';
 import { createSharedData } from './create-shared-data.js';
 import type { SharedClient } from './shared-client.js';
+import { roleName } from './shared-wire.js';
 
 /** Maps, counters, sets and queues that all nodes read and change. */
 export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature({
@@ -12,11 +15,17 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
   load: () => import('./start.js'),
   api: (host) => createSharedData(() => host.use(shared)),
   onRunning: (host) => {
-    // A change needs other replicas, also where only one node uses shared data.
-    if (copiesOf(host) === undefined) return;
-    host.use(shared).catch((error: unknown) => {
-      const level = host.stopAsked.cancelled ? 'debug' : 'error';
-      host.environment.logger[level]('this node keeps no replicas of shared data', { error });
-    });
+    const join = (): void => {
+      if (host.stopping.aborted) return;
+      host.use(shared).catch((error: unknown) => {
+        const level = host.stopAsked.cancelled ? 'debug' : 'error';
+        host.environment.logger[level]('this node keeps no replicas of shared data', { error });
+      });
+    };
+    // A successor has data that its own program never asks for.
+    const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
+    // With `copies` a change needs other replicas, also where only one node uses shared data.
+    if (isStored || copiesOf(host) !== undefined) join();
+    else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },
 });

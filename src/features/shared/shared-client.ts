@@ -26,6 +26,10 @@ export interface SharedDeps {
   readonly logger: Logger;
   /** True on a node with replication, because maps and queues cannot merge without loss. */
   readonly isStrict?: boolean;
+  /** Resolves when placement can hand the collections over, or when no node will take them. */
+  readonly findSuccessor: () => Promise<void>;
+  /** No node has taken these entries. */
+  readonly abandoned: (entries: number) => void;
 }
 
 /** The shared data of one node: it calls the owners of collections, and is an owner itself. */
@@ -42,7 +46,11 @@ export class SharedClient {
     this.clock = clock;
     this.#deps = deps;
     this.#idPrefix = `${Math.floor(clock.wallMs()).toString(36)}.${random.below(0x1_0000_0000).toString(36)}`;
-    this.#owner = new SharedOwner(placement, isStrict, { clock, logger, createId: () => this.createId() });
+    this.#owner = new SharedOwner(
+      placement,
+      { strict: isStrict, abandoned: deps.abandoned },
+      { clock, logger, createId: () => this.createId() },
+    );
   }
 
   createId(): string {
@@ -120,8 +128,9 @@ export class SharedClient {
     unlisten();
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
     this.#stopped.cancel();
+    await this.#deps.findSuccessor();
     this.#owner.stop();
   }
 

@@ -1,5 +1,5 @@
 import { Ticker } from '../../core/time/ticker.js';
-import type { PlacedRole, Placement } from '../../state/placement/api.js';
+import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
 import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
 import { mergeRecords } from './shared-record.js';
 import { bytesToRequest, roleName } from './shared-wire.js';
@@ -16,7 +16,7 @@ export class SharedOwner {
   readonly #ticker: Ticker;
   #isStopping = false;
 
-  constructor(placement: Placement, strict: boolean, deps: OwnerDeps) {
+  constructor(placement: Placement, role: Pick<PlacementRole, 'strict' | 'abandoned'>, deps: OwnerDeps) {
     this.#deps = deps;
     this.#ticker = new Ticker(deps.clock, {
       tickMs,
@@ -26,7 +26,7 @@ export class SharedOwner {
     this.#role = placement.join({
       name: roleName,
       slots,
-      strict,
+      ...role,
       handle: ({ slot, key, body }) => {
         this.#ticker.wake();
         return this.#open(slot).handle(key, bytesToRequest(body));

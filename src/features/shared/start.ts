@@ -1,12 +1,40 @@
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { RoleSuccession } from '../../state/placement/api/role-succession.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { SharedClient } from './shared-client.js';
+import { roleName } from './shared-wire.js';
 
 /** Lets a node own and change shared data. */
 export async function start(host: FeatureHost): Promise<SharedClient> {
   const { clock, random, logger } = host.parts;
   const placement = await placementOf(host);
   const isStrict = copiesOf(host) !== undefined;
-  return new SharedClient({ placement, clock, random: random.fork('shared'), logger, isStrict });
+  const isStored = host.storage !== undefined;
+  const findSuccessor = async (): Promise<void> => {
+    // Stored data must not move to a node that may have no disk.
+    if (isStrict || isStored) return;
+    const ownsRecords = placement.info().some(({ role, records }) => role === roleName && records > 0);
+    await new RoleSuccession(host.clusterParts.placementTable, roleName).ask(clock, ownsRecords);
+  };
+  const abandoned = (entries: number): void => {
+    // A strict role also closes while another node still has its replicas.
+    if (isStrict) return;
+    if (!isStored) logger.warn(lostText, { entries });
+    else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedText, { entries });
+  };
+  return new SharedClient({
+    placement,
+    clock,
+    random: random.fork('shared'),
+    logger,
+    isStrict,
+    findSuccessor,
+    abandoned,
+  });
 }
+
+const lostText =
+  'shared data is lost with this shutdown, because no node stays that can take it: start the next node before you stop the last one, or set the option data';
+const storedText =
+  'shared data stays in the data folder of this node, and other nodes lack it until this one returns: call shared.join() on a node that stays';

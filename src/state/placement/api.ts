@@ -89,6 +89,8 @@ export interface PlacementRole {
    * `lost`: another node took over; writes of calls that still run are refused.
    */
   released?(slot: number, reason: 'handed-over' | 'lost'): void;
+  /** @internal This node leaves the role with records, and no other node is left to take them. */
+  abandoned?(records: number): void;
 }
 
 /** A role on a node that joined it. */

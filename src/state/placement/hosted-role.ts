@@ -478,7 +478,14 @@ export class HostedRole implements PlacedRole {
         'start this node again with its data folder, and stop no other until scalebus_placement_incomplete is 0';
       this.#deps.logger.warn(text, { role: this.name });
     }
+    if (isClosing) this.#reportAbandoned();
     this.end();
+  }
+
+  #reportAbandoned(): void {
+    if (this.#definition.abandoned === undefined) return;
+    const records = this.#machine.context.slots.reduce((sum, slot) => sum + [...recordsOf(slot)].length, 0);
+    if (records > 0) this.#definition.abandoned(records);
   }
 }
 

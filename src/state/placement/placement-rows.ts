@@ -7,6 +7,7 @@
  *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
  *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled, 16 its store is full), u8 standing]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
+ *     successor NAME            empty; the node shuts down, and needs another one in the role. Earlier releases neither write nor read it
  *     methods NAME              varint hash of each of `PlacementRole.methods`. Earlier releases neither write nor read it
  */
 import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
@@ -80,6 +81,11 @@ export function takesPart(value: Uint8Array | undefined): boolean {
 /** The key of a `RoleRow`. */
 export function roleKey(role: string): string {
   return `role ${role}`;
+}
+
+/** The key of the row that asks for a successor. */
+export function successorKey(role: string): string {
+  return `successor ${role}`;
 }
 
 /** The key of the row with a part of the owned slots. */

@@ -1,0 +1,58 @@
+import type { SharedTable } from '../../../cluster/table/api.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import type { NodeId } from '../../../core/ids.js';
+import { waitFor, waitUntil } from '../../../core/time/waiting.js';
+import { readRoleRow, roleKey, successorKey } from '../placement-rows.js';
+
+const roundTripMsMax = 1000;
+/** A successor may have to load its code first. Nodes of earlier releases and of `scalebus/core` never answer. */
+const joinMsMax = 5000;
+
+/** Finds successors for the last nodes of a role that any node can join. Nodes that do not use the role stay out of it until then. */
+export class RoleSuccession {
+  readonly #table: SharedTable;
+  readonly #roleKey: string;
+  readonly #askKey: string;
+
+  /** `table` is that of placement. */
+  constructor(table: SharedTable, role: string) {
+    this.#table = table;
+    this.#roleKey = roleKey(role);
+    this.#askKey = successorKey(role);
+  }
+
+  /** Calls `join` whenever another node needs a successor and has none, for as long as the table lives. */
+  offer(join: () => void): void {
+    const look = (): void => {
+      const nodes = this.#table.nodes();
+      if (nodes.some((node) => this.#asks(node)) && !nodes.some((node) => this.#stays(node))) join();
+    };
+    this.#table.listen((change) => {
+      if (change.kind === 'gone' || change.key === this.#askKey || change.key === this.#roleKey) look();
+    });
+    look();
+  }
+
+  /** Call it before this node leaves the role. Resolves when a node that stays has joined, or when none will. */
+  async ask(clock: Clock, ownsRecords: boolean): Promise<void> {
+    const table = this.#table;
+    // Another node of the role may be handing its records to this one.
+    if (!ownsRecords && !table.nodes().some((node) => table.rowsOf(node).has(this.#roleKey))) return;
+    table.set(this.#askKey, emptyBytes);
+    // Nodes that stop at the same moment must not take each other for successors.
+    await waitFor(clock, roundTripMsMax, (done) => table.whenHeld(table.revision, done));
+    const isDecided = (): boolean =>
+      table.nodes().some((node) => this.#stays(node)) || table.nodes().every((node) => this.#asks(node));
+    await waitUntil(clock, joinMsMax, isDecided, (look) => table.listen(look));
+  }
+
+  #asks(node: NodeId): boolean {
+    return this.#table.rowsOf(node).has(this.#askKey);
+  }
+
+  #stays(node: NodeId): boolean {
+    const value = this.#table.rowsOf(node).get(this.#roleKey);
+    return value !== undefined && readRoleRow(value)?.phase !== 'leaving' && !this.#asks(node);
+  }
+}
