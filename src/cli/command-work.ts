@@ -67,7 +67,11 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
       const login = findLogin(terminal.env, flags.node, key);
       const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';
       const guest = await (login === undefined
-        ? connect({ ...targetOf(flags), ...findGuestSecurity(terminal.env), ...keyOf(key, keyName) })
+        ? connect({
+            ...targetOf(flags, work.variable('SCALEBUS_LABEL')),
+            ...findGuestSecurity(terminal.env),
+            ...keyOf(key, keyName),
+          })
         : (await import('./login/console-guest.js')).connectConsole(login, { env: terminal.env, signal }, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
       const leave = (): void => void guest.stop();
@@ -144,8 +148,11 @@ function keyOf(key: string | undefined, from: string): Pick<GuestOptions, 'key'>
 const connectMinMs = 2000;
 
 /** The search on this machine soon passes over a silent port. A named node may only be busy, so it gets the time of `--timeout`. */
-function targetOf({ node, timeoutMs }: CommonFlags): Pick<GuestOptions, 'addresses' | 'timeoutMs'> {
-  if (node === undefined) return {};
+function targetOf(
+  { node, timeoutMs }: CommonFlags,
+  label: string | undefined,
+): Pick<GuestOptions, 'addresses' | 'label' | 'timeoutMs'> {
+  if (node === undefined) return label === undefined ? {} : { label };
   const address = findAddress(node, defaultPort);
   if (address === undefined) {
     throw new ClusterError('invalid-options', `--node is ${JSON.stringify(node)}; expected HOST:PORT`);

@@ -63,6 +63,10 @@ export interface NodeEnvironment {
   readonly readMemory?: () => MemoryReading;
   /** Tells of each full collection of garbage. Without it a node closes no connection for its heap. */
   readonly watchHeap?: (listener: (reading: HeapReading) => void) => () => void;
+  /** True in a worker of PM2 or `node:cluster`, whose siblings run the same program with the same options. */
+  readonly hasSiblings?: () => boolean;
+  /** Tells that this process exits. Only synchronous work is possible then. */
+  readonly listenExit?: (listener: () => void) => () => void;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }

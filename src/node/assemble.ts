@@ -20,6 +20,7 @@ import { clockCapability } from '../host/clock-watch.js';
 import {
   copiesCapability,
   folderCapability,
+  labelCapability,
   objectHeadersCapability,
   partitionsCapability,
 } from '../host/member-traits.js';
@@ -52,6 +53,7 @@ import { GuessLimit } from '../cluster/access/guess-limit.js';
 import { Usage } from '../cluster/access/usage.js';
 import { LinkAccounts } from '../cluster/rpc/serving/link-accounts.js';
 import { CertifiedGossip } from './certified-gossip.js';
+import { ownAddressCapability } from './watch-ended-members.js';
 
 /** The parts of a running node, connected to each other. */
 export interface RunningParts extends ClusterParts {
@@ -269,6 +271,8 @@ function createLinks(
         groupAcksCapability,
         objectHeadersCapability,
         partitionsCapability,
+        `${labelCapability}${options.label}`,
+        ...((options.advertise ?? options.nodes) === undefined ? [ownAddressCapability] : []),
         ...(options.data === undefined ? [] : [folderCapability]),
         ...(options.copies === undefined ? [] : [copiesCapability]),
       ],

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import { AwakeLoop } from '../io/transport/awake-loop.js';
+import { isClusterWorker, isSupervised } from '../io/transport/socket-listening.js';
 import { TcpConnections } from '../io/transport/tcp-connections.js';
 import { UdpDatagrams } from '../io/transport/udp-datagrams.js';
 import type { Clock } from '../core/clock.js';
@@ -11,6 +12,7 @@ import type { Metrics } from '../io/metrics/api.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
 import { readFolderName } from '../io/nodejs/folder-name.js';
+import { listenExit } from '../io/nodejs/listen-exit.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { holdProcess, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';
 import { NodeResolver } from '../io/nodejs/node-resolver.js';
@@ -68,6 +70,8 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
       sendFailedText: 'a datagram for a device cannot be sent: check the network and the firewall',
     }),
     hostTags: readHostTags(),
+    listenExit,
+    hasSiblings: () => isClusterWorker() && !isSupervised(),
     readHeap,
     readMemory,
     ...(options.closeNearHeapLimit && { watchHeap }),

@@ -9,7 +9,7 @@ import { type MembersEvent, membersStream, partitionStream } from '../cluster/me
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
 import { after } from '../core/clock.js';
-import { ClusterError, withoutCode } from '../core/errors.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../core/errors.js';
 import { ClockWatch } from '../host/clock-watch.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { concernsOf } from '../host/concerns.js';
@@ -31,6 +31,7 @@ import type { TopicMeter } from './guests/topic-meter.js';
 import { HandlerDrain } from './handler-drain.js';
 import { TaggedMembers } from './member-tags.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
+import { watchEndedMembers } from './watch-ended-members.js';
 import { whenSettled } from './when-settled.js';
 
 /** A confirmation from another node takes far less, so a module that needs longer may wait for one that cannot come. */
@@ -55,6 +56,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   #meter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
   #clockWatch: ClockWatch | undefined;
+  #unwatchEnded: (() => void) | undefined;
   /** Why this node stopped by itself; later calls say it. */
   #endReason: string | undefined;
   #starting: Promise<void> | undefined;
@@ -220,6 +222,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#clockWatch = new ClockWatch(this, this.environment);
       const parts = await startParts(this.environment, this.options, this.stopAsked, usageOf(this));
       this.#parts = parts;
+      this.#unwatchEnded = watchEndedMembers(parts, this.environment);
       this.#clockWatch.start(parts.links, parts.address);
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
@@ -234,7 +237,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     } catch (error) {
       await this.#abandon();
       this.#state = 'stopped';
-      throw this.options.data === undefined ? error : withFolderAdvice(error);
+      if (this.environment.hasSiblings?.() === true) throw withAdvice(error, workerAdvice);
+      throw this.options.data === undefined ? error : withAdvice(error, folderAdvice);
     }
     // `stop()` takes the parts down.
     if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
@@ -273,6 +277,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, logger)]);
     this.#features.close();
     this.#clockWatch?.stop();
+    this.#unwatchEnded?.();
     await steps.step('storage', async () => this.#storage?.close());
     this.#storage = undefined;
   }
@@ -359,6 +364,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     } finally {
       this.#features.close();
       this.#clockWatch?.stop();
+      this.#unwatchEnded?.();
       await steps.step('storage', async () => this.#storage?.close());
       this.#state = 'stopped';
       this.#ended.next();
@@ -377,9 +383,24 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 }
 
+type Advice = Readonly<Partial<Record<ErrorCode, string>>>;
+
 /** Who has given no name does not expect that it is taken. */
-function withFolderAdvice(error: unknown): unknown {
-  if (!(error instanceof ClusterError) || error.code !== 'name-taken') return error;
-  const advice = 'A node without a given name takes the one in its data folder, also if that folder is a copy';
+const folderAdvice: Advice = {
+  'name-taken': 'A node without a given name takes the one in its data folder, also if that folder is a copy',
+};
+
+/** A reload runs the old and the new worker side by side, so the number of the instance is no remedy. */
+const workerAdvice: Advice = {
+  'name-taken': 'Each worker of PM2 or node:cluster is a node: leave out the option name, or add process.pid to it',
+  'address-in-use':
+    'Each worker of PM2 or node:cluster is a node: leave out the option port, and give the profile several ports, as in { ...lan(), ports: local().ports }',
+  'in-use': 'Workers of PM2 or node:cluster cannot share a data folder: use runProcesses, in the fork mode of PM2',
+};
+
+function withAdvice(error: unknown, byCode: Advice): unknown {
+  if (!(error instanceof ClusterError)) return error;
+  const advice = byCode[error.code];
+  if (advice === undefined) return error;
   return new ClusterError(error.code, `${withoutCode(error.message)}. ${advice}`, { details: error.details });
 }

@@ -7,6 +7,7 @@ import {
 } from '../cluster/membership/membership-options.js';
 import { SwimMembership } from '../cluster/membership/swim-membership.js';
 import type { ClusterError } from '../core/errors.js';
+import type { NodeId } from '../core/ids.js';
 import type { Unlisten } from '../core/listeners.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { Links } from '../cluster/link/api.js';
@@ -25,6 +26,8 @@ export interface NodeMembership extends Membership {
   isAwaited(member: Member): boolean;
   /** Calls the listener once, when another node has taken this node's name and this node must stop. */
   listenFault(listener: (fault: ClusterError) => void): Unlisten;
+  /** See `PartitionWatch.markEnded`. */
+  markEnded(life: NodeId): void;
   /** Passes the links, for probes that UDP does not carry. */
   attachStreams(links: Links): void;
 }

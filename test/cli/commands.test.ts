@@ -143,6 +143,14 @@ describe('command line', () => {
     assert.ok(!terminal.lines.join('\n').includes('from the environment'), 'a key is not shown');
   });
 
+  it('searches this machine for the label of the environment, unless it has an address', async () => {
+    const { run, terminal, connects } = makeCommandLine();
+    Object.assign(terminal.env, { SCALEBUS_LABEL: 'shop' });
+    await run('members');
+    await run('members', '--node', 'db');
+    assert.deepEqual(connects, [{ label: 'shop' }, { addresses: ['db:7700'], timeoutMs: 10_000 }]);
+  });
+
   it('ignores an empty variable', async () => {
     const { run, terminal, connects } = makeCommandLine();
     Object.assign(terminal.env, { SCALEBUS_NODE: '', SCALEBUS_KEY: '' });

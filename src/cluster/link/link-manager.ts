@@ -2,9 +2,10 @@
  * The links of a node: one for each pair of members. Either side dials; a lost link is dialed again. The rules are in
  * `docs/internals/node.md` (Links, Stopping), `tie-break.ts` (both sides dial at once) and `hello-message.ts`.
  */
+import { findAddress } from '../../core/address.js';
 import { after, type Clock } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
@@ -62,6 +63,9 @@ export class LinkManager implements Links {
   readonly #acceptor: LinkAcceptor;
   readonly #drain: StreamDrain;
   readonly #dialers = new Map<string, PeerDialer>();
+  /** Members whose last link was closed without a goodbye, as the system does when a process ends. */
+  readonly #hungUp = new Map<string, LinkPeer>();
+  readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
   /** Connections from before the last change of this node's epoch. Their hello may have named the old one. */
   readonly #outdated = new WeakSet<RsocketLink>();
@@ -176,6 +180,11 @@ export class LinkManager implements Links {
     return this.#hub.listen(listener);
   }
 
+  /** Calls the listener when the machine of a member has closed its link without a goodbye, and has then refused a dial. */
+  listenExit(listener: (peer: LinkPeer) => void): Unlisten {
+    return this.#exitListeners.add(listener);
+  }
+
   serve(kind: StreamKind, accept: StreamAcceptor): Unlisten {
     return this.#hub.serve(kind, accept);
   }
@@ -241,6 +250,7 @@ export class LinkManager implements Links {
       if (member !== undefined && isPresent(member)) continue;
       dialer.stop();
       this.#dialers.delete(name);
+      this.#hungUp.delete(name);
     }
     let count = 0;
     for (const member of membership.members()) {
@@ -281,10 +291,7 @@ export class LinkManager implements Links {
       dialer?.onLinked();
     } else if (outcome.kind === 'unreachable') {
       this.#hub.metrics.count('dial-failed');
-      if (outcome.fault === 'refused') {
-        this.#report(target, 'refused');
-        this.watch.refused(target.name);
-      }
+      if (outcome.fault === 'refused') this.#onPortClosed(target);
       const { tlsReason: reason } = outcome;
       if (reason === undefined) this.#onUnreachable(target, outcome.fault);
       else this.faults.report('tls-failed', target.name, { address: target.address, reason });
@@ -294,6 +301,14 @@ export class LinkManager implements Links {
     // A hello that waited for the outcome of this dial can be decided now.
     this.#acceptor.onDialEnded(target.name);
     if (this.#hub.findLink(target.name) === undefined && !this.#isLeaving) dialer?.dialWhenDue();
+  }
+
+  #onPortClosed(target: DialTarget): void {
+    const peer = this.#hungUp.get(target.name);
+    this.#hungUp.delete(target.name);
+    if (peer !== undefined) this.#exitListeners.tell(peer);
+    this.#report(target, 'refused');
+    this.watch.refused(target.name);
   }
 
   /** A crashed member is `failed` soon. One that stays alive without a link is behind a firewall, or has a wrong address. */
@@ -339,6 +354,7 @@ export class LinkManager implements Links {
     }
     const old = this.#hub.findLink(peer.name);
     if (old !== undefined) this.#replace(old, peer.epoch);
+    this.#hungUp.delete(peer.name);
     this.#hub.bringUp(link, peer, true);
     // A membership without gossip learns from links alone that this peer is alive: report it now, not at the next keep-alive.
     this.#report(peer, 'heard');
@@ -365,7 +381,15 @@ export class LinkManager implements Links {
     const isLost = reason === 'silent' && this.#hub.findLink(peer.name) === undefined;
     if (reason === 'reset' || isLost) this.#report(peer, 'reset');
     else if (reason === 'closed' || reason === 'left') this.#report(peer, 'closed');
-    if (this.#hub.findLink(peer.name) === undefined) this.#review();
+    if (this.#hub.findLink(peer.name) !== undefined) return;
+    if (this.#hasHungUp(link)) this.#hungUp.set(peer.name, peer);
+    this.#review();
+  }
+
+  /** A running node ends a link with an ERROR frame or a reset. The FIN of a relayed link comes from the relay, so it says nothing. */
+  #hasHungUp({ peer, end, connection }: RsocketLink): boolean {
+    if (connection.wasClosedByPeer !== true || end !== undefined || !this.#dialers.has(peer.name)) return false;
+    return !this.watch.isRelayed(peer.name) && findAddress(connection.remote)?.host === findAddress(peer.address)?.host;
   }
 
   #report(node: LinkPeer | DialTarget, kind: LinkEvidence['kind'], agoMs = 0): void {

@@ -114,6 +114,11 @@ export class LinkWatch {
     return via === undefined ? undefined : this.#deps.dial.hub.findLink(via);
   }
 
+  /** Says whether the present or last link to a member goes through a relay. */
+  isRelayed(name: string): boolean {
+    return this.#ways.get(name)?.via !== undefined;
+  }
+
   /** How long a member has owed the answer to a KEEPALIVE. It is 0 unless another member answers, because this node may be at fault. */
   measureUnansweredMs(name: string): number {
     const way = this.#ways.get(name);

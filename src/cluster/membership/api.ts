@@ -155,7 +155,7 @@ export interface MembershipHealth {
 
 /** How much of the recently known cluster is out of reach. */
 export interface PartitionState {
-  /** Members that are reachable or failed, including this node. Members that left do not count. */
+  /** Members that are reachable or failed, including this node. Members that left, or are known to have ended, do not count. */
   readonly knownCount: number;
   /** Those of them that failed. Suspects do not count. */
   readonly lostCount: number;

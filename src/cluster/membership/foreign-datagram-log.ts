@@ -10,21 +10,21 @@ import type { ForeignReason } from './machine/swim-effects.js';
 export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
-  readonly #isAlone: () => boolean;
+  readonly #doubtsLabel: () => boolean;
   readonly #limit = new KeyLimit(60_000, Object.keys(texts).length);
 
-  /** `isAlone` returns true while this node knows no other member. */
-  constructor(clock: Pick<Clock, 'now'>, logger: Logger, isAlone: () => boolean) {
+  /** `doubtsLabel` returns true while another label may be a mistake. */
+  constructor(clock: Pick<Clock, 'now'>, logger: Logger, doubtsLabel: () => boolean) {
     this.#clock = clock;
     this.#logger = logger;
-    this.#isAlone = isAlone;
+    this.#doubtsLabel = doubtsLabel;
   }
 
   /** A datagram from `address` was refused. */
   refused(address: string, reason: ForeignReason): void {
     if (!this.#limit.take(reason, this.#clock.now())) return;
     // Labels exist to keep clusters apart. Only a node that found no cluster may have a wrong one.
-    if (reason === 'other-label' && !this.#isAlone()) this.#logger.info(texts[reason], { address });
+    if (reason === 'other-label' && !this.#doubtsLabel()) this.#logger.info(texts[reason], { address });
     else this.#logger.warn(texts[reason], { address });
   }
 }

@@ -1,5 +1,7 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { MemberEvent, PartitionState } from './api.js';
@@ -7,12 +9,14 @@ import { UserListeners } from './user-listeners.js';
 
 /**
  * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed
- * less than `memoryMs` ago. Members that left gracefully are forgotten. A partition begins when half is lost and ends
- * when only a quarter is, so that it does not begin and end repeatedly.
+ * less than `memoryMs` ago. Members that left gracefully, or are known to have ended, are forgotten.
+ * A partition begins when half is lost and ends when only a quarter is, so that it does not begin and end repeatedly.
  */
 export class PartitionWatch {
   readonly #clock: Clock;
-  readonly #lost = new Map<string, MonotonicMs>();
+  readonly #lost = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
+  /** The epochs of members that have ended, and have not been removed yet. */
+  readonly #ended = new BoundedMap<string, number>(endedMax);
   readonly #listeners: UserListeners<PartitionState>;
   #reachable = 1;
   #partitioned = false;
@@ -45,21 +49,30 @@ export class PartitionWatch {
 
   /** Takes a membership event, in order. `reachable` is the number of members after it, including this node. */
   observe(event: MemberEvent, reachable: number): void {
-    const { name } = event.member;
+    const { name, epoch } = event.member;
     if (event.kind === 'failed') {
       this.#lost.delete(name);
-      this.#lost.set(name, this.#clock.now());
+      if (this.#ended.get(name) !== epoch) this.#lost.set(name, { epoch, at: this.#clock.now() });
     } else if (event.kind === 'left' || event.kind === 'joined') {
+      this.#ended.delete(name);
       this.#lost.delete(name);
     }
     this.#reachable = reachable;
     this.#judge();
   }
 
+  /** Takes proof that a life is over, before or after its failure. A running member that is named here can give both sides of a partition a quorum. */
+  markEnded({ name, epoch }: NodeId): void {
+    this.#ended.set(name, epoch);
+    if (this.#lost.get(name)?.epoch !== epoch) return;
+    this.#lost.delete(name);
+    this.#judge();
+  }
+
   #forget(): void {
     const now = this.#clock.now();
     let forgot = false;
-    for (const [name, at] of this.#lost) {
+    for (const [name, { at }] of this.#lost) {
       if (now - at < memoryMs) break;
       this.#lost.delete(name);
       forgot = true;
@@ -81,6 +94,8 @@ export class PartitionWatch {
 
 /** How long a failed member counts as lost. */
 const memoryMs = 3_600_000;
+/** If more members end at the same moment, the first ones count as lost. */
+const endedMax = 1024;
 const beginShare = 0.5;
 /** Slightly above a quarter, so that exactly a quarter ends the partition. */
 const endShare = 0.2501;

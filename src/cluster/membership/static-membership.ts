@@ -2,6 +2,7 @@ import { findAddress } from '../../core/address.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
 import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../core/limits.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
@@ -82,6 +83,7 @@ export class StaticMembership implements Membership {
   readonly keyRing: KeyRing | undefined;
   readonly #clock: Clock;
   readonly #notifier: MemberNotifier;
+  readonly #partition: PartitionWatch;
   readonly #digests = new TableDigests();
   readonly #members = new Map<string, Member>();
   readonly #failTimers = new Map<string, { readonly leftMs: number; readonly cancel: CancelTimer }>();
@@ -112,7 +114,11 @@ export class StaticMembership implements Membership {
       if (node.name !== name) this.#members.set(node.name, newMember(node.name, node.address));
     }
     const partition = new PartitionWatch(clock, deps.logger ?? silentLogger);
-    this.#notifier.listen((event) => partition.observe(event, this.#members.size));
+    this.#partition = partition;
+    this.#notifier.listen((event) => {
+      // A failed member stays on the list, which must not count as its return.
+      if (isReached(event.member)) partition.observe(event, this.members().filter(isReached).length);
+    });
     this.watch = {
       health: { score: 0, lagMs: 0, deaf: false },
       get partition() {
@@ -156,6 +162,11 @@ export class StaticMembership implements Membership {
     // The end of a link to an earlier life says nothing about this one.
     else if (epoch === member.epoch && epoch !== unknownEpoch) this.#suspect(member, evidence.kind);
     this.#notifier.flushLater();
+  }
+
+  /** See `PartitionWatch.markEnded`. */
+  markEnded(life: NodeId): void {
+    this.#partition.markEnded(life);
   }
 
   findLastEpoch(name: string): number {
@@ -254,6 +265,10 @@ const noGossip: Gossip = {
   send: () => false,
   listen: () => () => undefined,
 };
+
+function isReached({ epoch }: Member): boolean {
+  return epoch !== unknownEpoch;
+}
 
 function newMember(name: string, address: string): Member {
   return {

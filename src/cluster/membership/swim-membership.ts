@@ -1,10 +1,12 @@
 import { ClusterError, errorText } from '../../core/errors.js';
+import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { DatagramSeal } from './machine/datagram-seal.js';
 import type { KeyRing } from './machine/gossip-keys.js';
 import type { SwimEffects } from './machine/swim-effects.js';
+import { defaultLabel } from './machine/swim-options.js';
 import type { SwimMachine } from './machine/swim.js';
 import type { Links } from '../link/api.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
@@ -46,6 +48,7 @@ export class SwimMembership implements Membership {
   readonly #phases: SwimPhases;
   readonly #streams: SwimStreams;
   readonly #notifier: MemberNotifier;
+  readonly #partition: PartitionWatch;
   #started: Promise<void> | undefined;
   #isStopped = false;
   #lagMs = 0;
@@ -65,6 +68,7 @@ export class SwimMembership implements Membership {
     this.#phases = new SwimPhases(clock, logger, this.#options.name);
     this.#join = new Join(clock);
     this.#notifier = new MemberNotifier(clock);
+    this.#partition = new PartitionWatch(clock, logger);
     this.watch = this.#createWatch();
     const times = { stallMs: this.#options.stallMs, wakeMaxMs: this.#options.swim.probePeriodMs };
     this.#loop = new MembershipLoop(clock, times, this.#loopUser());
@@ -140,6 +144,11 @@ export class SwimMembership implements Membership {
       return member?.epoch === epoch && isIgnored(member);
     });
     return () => this.#swim.ignore(undefined);
+  }
+
+  /** See `PartitionWatch.markEnded`. */
+  markEnded(life: NodeId): void {
+    this.#partition.markEnded(life);
   }
 
   findLastEpoch(name: string): number {
@@ -248,7 +257,7 @@ export class SwimMembership implements Membership {
   }
 
   #createWatch(): ClusterWatch {
-    const partition = new PartitionWatch(this.#deps.clock, this.#logger);
+    const partition = this.#partition;
     this.#notifier.listen((event) => partition.observe(event, this.#swim.view.liveCount));
     const readHealth = (): ClusterWatch['health'] => {
       const { healthScore, isDeaf } = this.#swim.view;
@@ -267,7 +276,13 @@ export class SwimMembership implements Membership {
   }
 
   #createEffects(): SwimEffects {
-    const foreign = new ForeignDatagramLog(this.#deps.clock, this.#logger, () => this.#swim.view.liveCount <= 1);
+    // Projects that share the ports of one machine have labels in order to stay apart.
+    const isKeptApart = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
+    const foreign = new ForeignDatagramLog(
+      this.#deps.clock,
+      this.#logger,
+      () => !isKeptApart && this.#swim.view.liveCount <= 1,
+    );
     return {
       refused: (from, reason) => foreign.refused(from, reason),
       send: (to, bytes) => {

@@ -64,6 +64,8 @@ export interface Connection {
   reserveReadTime?(): void;
   /** Optional: all bytes that have come, also those that TLS or WebSocket still holds back. */
   readonly countBytes?: (() => number) | undefined;
+  /** Optional: true if the other side has closed first, by a FIN of TCP and without a reset. */
+  readonly wasClosedByPeer?: boolean;
   /** Sends what is buffered, then closes both directions within a limited time. */
   end(): void;
   /** Closes at once. What is buffered is lost. */

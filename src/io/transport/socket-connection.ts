@@ -42,6 +42,7 @@ export class SocketConnection implements Connection {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly countBytes: (() => number) | undefined;
+  wasClosedByPeer = false;
   readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
@@ -167,6 +168,7 @@ export class SocketConnection implements Connection {
   #onEnd(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
+    this.wasClosedByPeer = isConnected(this.#socket);
     this.#socket.allowHalfOpen = true;
     this.#reading.runSoon(() => this.#endSocket());
   }
@@ -270,6 +272,15 @@ export class SocketConnection implements Connection {
 const sharedBytesMin = 16_384;
 
 const resetCodes: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED']);
+
+/**
+ * libuv can report a reset behind unread bytes as an ordinary end. After a reset the system no longer knows the peer, and after a FIN it does.
+ * `remoteAddress` cannot tell, because Node caches it.
+ */
+function isConnected(socket: Duplex & { readonly _handle?: { getpeername?(out: object): unknown } | null }): boolean {
+  const { _handle: handle } = socket;
+  return handle?.getpeername?.({}) === 0;
+}
 
 function failureToEnd(failure: unknown): ConnectionEnd {
   if (failure === undefined) return 'ended';

@@ -63,10 +63,12 @@ export function refuseLastFiles(server: Server, users: PortUsers, { counter, fau
 
 /** Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients. */
 export function isSupervised(): boolean {
-  return (
-    process.env['SCALEBUS_PROCESS'] !== undefined &&
-    readField(process.getBuiltinModule('node:cluster'), 'isWorker') === true
-  );
+  return process.env['SCALEBUS_PROCESS'] !== undefined && isClusterWorker();
+}
+
+/** Says whether `node:cluster` has started this process. */
+export function isClusterWorker(): boolean {
+  return readField(process.getBuiltinModule('node:cluster'), 'isWorker') === true;
 }
 
 const lastFilesText =

@@ -10,6 +10,7 @@ import { ClusterError } from '../../core/errors.js';
 import { waitMaxMs } from '../../core/limits.js';
 import type { Link } from '../../cluster/link/api.js';
 import type { NodeEnvironment } from '../../host/environment.js';
+import { labelCapability } from '../../host/member-traits.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
 import { guestContract, type GuestMethods } from './guest-contract.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';
@@ -22,7 +23,7 @@ import type {
 import { createGuestEnvironment } from '../guest-environment.js';
 import { createOptionSources } from '../node-environment.js';
 import type { Given } from '../../config/field.js';
-import { address as nodeAddress, duration, fields, list } from '../../config/kinds.js';
+import { address as nodeAddress, duration, fields, list, text as anyText } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { nodeFields } from '../options/node-fields.js';
 import { resolveNodeOptions } from '../options/node-options.js';
@@ -32,6 +33,8 @@ import { readUserName } from '../../io/nodejs/process-facts.js';
 const guestFields = fields({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */
   addresses: list(nodeAddress(), { expected: "a list of texts, such as ['127.0.0.1:7700']" }),
+  /** Skips nodes with another `label`, such as those of a second project on this machine. @defaultValue any label */
+  label: anyText(),
   /** The key of the cluster. Needed when its nodes have one. */
   key: nodeFields.shape.key,
   /** Further keys that the node may use, while the key of the cluster changes. */
@@ -62,7 +65,7 @@ export async function connectGuestIn(
 ): Promise<GuestNode> {
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
-  const { timeoutMs, addresses = local().seeds } = read(guestFields, options, { of: 'connectGuest' });
+  const { timeoutMs, label, addresses = local().seeds } = read(guestFields, options, { of: 'connectGuest' });
   const codec = createMsgpackCodec();
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },
@@ -72,7 +75,7 @@ export async function connectGuestIn(
       capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), traceCapability],
     }),
   );
-  const link = await dialFirst(links, addresses, timeoutMs);
+  const link = await dialFirst(links, addresses, timeoutMs, label);
   const context = new GuestContext(self, link.peer);
   context.serves(guestContract, 'node');
   const { membership, tables } = context;
@@ -87,12 +90,19 @@ export async function connectGuestIn(
   });
 }
 
-async function dialFirst(links: GuestLinks, addresses: readonly string[], timeoutMs: number): Promise<Link> {
+async function dialFirst(
+  links: GuestLinks,
+  addresses: readonly string[],
+  timeoutMs: number,
+  label: string | undefined,
+): Promise<Link> {
   let refused: ClusterError | undefined;
   let last: ClusterError | undefined;
   for (const address of addresses) {
     try {
-      return await links.dial(address, timeoutMs);
+      const link = await links.dial(address, timeoutMs);
+      if (!hasOtherLabel(link, label)) return link;
+      link.close('left');
     } catch (cause) {
       last = ClusterError.from(cause, 'unavailable');
       // Another program may use that port, so the next addresses are tried. A refusal says more than silence, so it is reported.
@@ -104,8 +114,15 @@ async function dialFirst(links: GuestLinks, addresses: readonly string[], timeou
   const tried = addresses.length > 2 ? `${addresses[0] ?? ''} to ${addresses.at(-1) ?? ''}` : addresses.join(', ');
   // With a single address the reason helps: an unknown host name is not a node that is down.
   const why = addresses.length === 1 ? (faultTexts[String(last?.details)] ?? '') : '';
-  const text = `no node answers at ${tried}${why}; start one, or give the address of a running one`;
+  const node = label === undefined ? 'node' : `node with the label ${label}`;
+  const text = `no ${node} answers at ${tried}${why}; start one, or give the address of a running one`;
   throw new ClusterError('unavailable', text, { cause: last });
+}
+
+/** A node of an earlier release does not tell its label. */
+function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
+  if (label === undefined) return false;
+  return [...peer.capabilities].some((one) => one.startsWith(labelCapability) && one !== `${labelCapability}${label}`);
 }
 
 const faultTexts: Readonly<Record<string, string>> = {

@@ -15,6 +15,7 @@ import { Supervisor } from './supervisor.js';
 
 /** Runs this program again in several processes, until the signal aborts. Rejects if one of them fails before all are ready. */
 export async function supervise(processes: number | 'auto', options: NodeOptions, signal: AbortSignal): Promise<void> {
+  if (cluster.isWorker) throw new ClusterError('invalid-options', workerText);
   const count = countProcesses(processes);
   const sources = createOptionSources();
   // The first process has the name of the group.
@@ -64,6 +65,8 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
   if (error !== undefined) throw error;
 }
 
+const workerText =
+  'a worker of node:cluster cannot start several processes: run this program in the fork mode of PM2, or create one node in each worker';
 const processesMax = 64;
 
 /** The number of processes on this machine. Throws `invalid-options`. */

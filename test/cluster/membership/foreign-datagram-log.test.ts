@@ -36,6 +36,14 @@ describe('a node that another one cannot join', () => {
     assert.deepEqual(reasons(lines), ['no seed has answered', 'another label']);
   });
 
+  it('does not warn of another label if it has its own, and guesses its seeds', async () => {
+    const { sim, lines } = logged(2);
+    await sim.start('n1', { label: 'shop', hasGuessedSeeds: true });
+    await sim.start('n2', { label: 'blog', hasGuessedSeeds: true });
+    await sim.run(10_000);
+    assert.deepEqual(lines, []);
+  });
+
   it('does not warn if seeds are guessed, or for anything that is not a node', async () => {
     const { sim, lines } = logged(3);
     await sim.start('n1', { keys: [key], seeds: [] });

@@ -1,5 +1,8 @@
 import { ClusterError } from '../../../core/errors.js';
 
+/** The label of a node that was given none. */
+export const defaultLabel = 'scalebus';
+
 /**
  * All numbers of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others. Each
  * addition of Lifeguard (Dadgar, Phillips, Currey, 2018) and of ours has a switch, so that the configurations of the
@@ -257,7 +260,7 @@ const defaults: SwimOptions = {
   reconnectMax: 64,
   membersMax: 20_000,
   nameCheckMs: 1000,
-  label: 'scalebus',
+  label: defaultLabel,
   datagramMaxBytes: 1400,
 };
 

@@ -1,0 +1,14 @@
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+
+const listeners = new Listeners<void>();
+const tell = (): void => listeners.tell();
+
+/** Calls the listener at `process.exit()` or a fatal exception. All listeners share one of the process, because Node.js warns at the eleventh. */
+export function listenExit(listener: () => void): Unlisten {
+  if (listeners.size === 0) process.on('exit', tell);
+  const unlisten = listeners.add(listener);
+  return () => {
+    unlisten();
+    if (listeners.size === 0) process.off('exit', tell);
+  };
+}
