@@ -87,7 +87,8 @@ describe('the processes of a developer', function development() {
     const label = drawLabel();
     const addresses = [(await start({ name: 'api' })).address, (await start({ name: 'api', label })).address];
     const guest = await connectGuest({ addresses, label, timeoutMs: joinTimeoutMs });
-    const members = await guest.members().finally(() => guest.stop());
+    const members = await guest.members();
+    await guest.stop();
     assert.deepEqual(
       members.map(({ address }) => address),
       addresses.slice(1),

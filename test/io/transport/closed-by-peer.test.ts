@@ -22,7 +22,8 @@ async function closeBehindBytes(close: (socket: Socket) => void): Promise<boolea
   await once(socket, 'data');
   socket.write('last bytes');
   close(socket);
-  return closed.finally(() => server.close());
+  await server.close();
+  return closed;
 }
 
 describe('the end of a TCP connection', () => {
