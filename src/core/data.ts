@@ -4,6 +4,7 @@
  *
  * Objects of another realm are data too: scripts run by `node:vm` make them, and so does every Node function that a Jest test calls.
  * Codecs only know the classes of this realm, so such objects are copied first, by `toOwnData`.
+ * With a `Replacer`, that copy also turns instances of classes into data.
  */
 import { isNumberList } from './collections/number-list.js';
 import { errorText } from './errors.js';
@@ -18,10 +19,13 @@ export interface DataFault {
   readonly why: string;
 }
 
+/** Gets each object but arrays. Returns the object itself, `notData`, or a replacement, whose parts it gets in turn. */
+export type Replacer = (value: object) => unknown;
+
 /** Returns the first part of a value that is not data, or `undefined` when all of it is. */
-export function findDataFault(value: unknown): DataFault | undefined {
+export function findDataFault(value: unknown, replace?: Replacer): DataFault | undefined {
   try {
-    return isData(value, 0) ? undefined : toFault(locate(value, []));
+    return isData(value, 0) ? undefined : toFault(locate(value, [], replace));
   } catch (error) {
     return { path: '', why: `reading it fails: ${errorText(error)}` };
   }
@@ -31,13 +35,13 @@ export function findDataFault(value: unknown): DataFault | undefined {
  * Returns a value that codecs can carry: the value itself, or a copy in this realm when a part of it comes from another one.
  * Returns `notData` when a part of it is not data; `findDataFault` says which.
  */
-export function toOwnData(value: unknown): unknown {
-  return isData(value, 0) ? value : copyData(value, 0);
+export function toOwnData(value: unknown, replace?: Replacer): unknown {
+  return isData(value, 0) ? value : copyData(value, 0, replace);
 }
 
 /** Returns a deep copy in this realm, or `notData`. Unlike with `structuredClone`, a Buffer stays a Buffer, and its pool is not copied. */
-export function cloneData(value: unknown): unknown {
-  return copyData(value, 0);
+export function cloneData(value: unknown, replace?: Replacer): unknown {
+  return copyData(value, 0, replace);
 }
 
 /** The result of `toOwnData` for a value that is not data. */
@@ -119,18 +123,28 @@ function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefine
 }
 
 /** Copies a value into this realm, or returns `notData`. */
-function copyData(value: unknown, depth: number): unknown {
+function copyData(value: unknown, depth: number, replace?: Replacer): unknown {
   if (typeof value !== 'object' || value === null) return isData(value, depth) ? value : notData;
   if (depth >= dataDepthMax) return notData;
-  if (Array.isArray(value)) return copyItems(value, depth + 1);
-  if (isPlainObject(value)) return copyFields(value, depth + 1);
+  if (Array.isArray(value)) return copyItems(value, depth + 1, replace);
+  const replaced = replace === undefined ? value : replace(value);
+  if (hasOnlyFields(replaced)) return copyFields(replaced, depth + 1, replace);
+  // The added level ends an endless chain of replacements.
+  return replaced === value ? copyBuiltIn(value, depth, replace) : copyData(replaced, depth + 1, replace);
+}
+
+function hasOnlyFields(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && isPlainObject(value);
+}
+
+function copyBuiltIn(value: object, depth: number, replace?: Replacer): unknown {
   if (isMap(value)) {
     // Each entry becomes an array of two, which counts as no level of its own.
-    const entries = copyItems([...value], depth);
+    const entries = copyItems([...value], depth, replace);
     return entries === notData ? notData : new Map(entries as [unknown, unknown][]);
   }
   if (isSet(value)) {
-    const items = copyItems([...value], depth + 1);
+    const items = copyItems([...value], depth + 1, replace);
     return items === notData ? notData : new Set(items as unknown[]);
   }
   if (ArrayBuffer.isView(value)) return copyView(value);
@@ -138,20 +152,20 @@ function copyData(value: unknown, depth: number): unknown {
   return isArrayBuffer(value) ? new Uint8Array(value).slice().buffer : notData;
 }
 
-function copyItems(items: readonly unknown[], depth: number): unknown {
+function copyItems(items: readonly unknown[], depth: number, replace?: Replacer): unknown {
   const copy: unknown[] = [];
   for (const item of items) {
-    const own = copyData(item, depth);
+    const own = copyData(item, depth, replace);
     if (own === notData) return notData;
     copy.push(own);
   }
   return copy;
 }
 
-function copyFields(value: object, depth: number): unknown {
+function copyFields(value: object, depth: number, replace?: Replacer): unknown {
   const copy: Record<string, unknown> = {};
   for (const key in value) {
-    const own = key === '__proto__' ? notData : copyData(Reflect.get(value, key), depth);
+    const own = key === '__proto__' ? notData : copyData(Reflect.get(value, key), depth, replace);
     if (own === notData) return notData;
     copy[key] = own;
   }
@@ -208,13 +222,16 @@ interface FoundFault {
 }
 
 /** Finds the first part that is not data, in one pass. `around` has the objects that contain the value. */
-function locate(value: unknown, around: object[]): FoundFault | undefined {
+function locate(value: unknown, around: object[], replace?: Replacer): FoundFault | undefined {
   if (typeof value !== 'object' || value === null) {
     return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
   }
   if (around.length >= dataDepthMax) return explainDepth([...around, value]);
   around.push(value);
-  const fault = locateInside(value, around);
+  const replaced = replace === undefined || Array.isArray(value) ? value : replace(value);
+  let fault: FoundFault | undefined;
+  if (replaced === value || replaced === notData) fault = locateInside(value, around, replace);
+  else fault = hasOnlyFields(replaced) ? locateInside(replaced, around, replace) : locate(replaced, around, replace);
   around.pop();
   return fault;
 }
@@ -227,12 +244,14 @@ function explainDepth(chain: readonly object[]): FoundFault {
     : { steps: [], stepsMax: again, why: 'it contains itself' };
 }
 
-function locateInside(value: object, around: object[]): FoundFault | undefined {
-  if (Array.isArray(value)) return locateInItems(value, around);
+function locateInside(value: object, around: object[], replace?: Replacer): FoundFault | undefined {
+  if (Array.isArray(value)) return locateInItems(value, around, replace);
   if (isPlainObject(value)) {
     for (const key in value) {
       const fault =
-        key === '__proto__' ? { steps: [], why: 'this key is refused' } : locate(Reflect.get(value, key), around);
+        key === '__proto__'
+          ? { steps: [], why: 'this key is refused' }
+          : locate(Reflect.get(value, key), around, replace);
       if (fault !== undefined) return withStep(fault, `.${key}`);
     }
     return undefined;
@@ -240,28 +259,32 @@ function locateInside(value: object, around: object[]): FoundFault | undefined {
   if (ArrayBuffer.isView(value) ? toOwnView(value) !== notData : value instanceof DateType) return undefined;
   // The checks for other realms throw inside, which is slow.
   if (value instanceof ArrayBuffer) return undefined;
-  if (value instanceof Set) return locateInItems(value, around);
-  if (isMap(value)) return locateInEntries(value, around);
-  if (isSet(value)) return locateInItems(value, around);
+  if (value instanceof Set) return locateInItems(value, around, replace);
+  if (isMap(value)) return locateInEntries(value, around, replace);
+  if (isSet(value)) return locateInItems(value, around, replace);
   if (isDate(value) || isArrayBuffer(value)) return undefined;
   return { steps: [], why: `an instance of ${classNameOf(value)} is not data; send a plain object` };
 }
 
-function locateInItems(items: Iterable<unknown>, around: object[]): FoundFault | undefined {
+function locateInItems(items: Iterable<unknown>, around: object[], replace?: Replacer): FoundFault | undefined {
   let index = 0;
   for (const item of items) {
-    const fault = locate(item, around);
+    const fault = locate(item, around, replace);
     if (fault !== undefined) return withStep(fault, `[${index}]`);
     index += 1;
   }
   return undefined;
 }
 
-function locateInEntries(map: ReadonlyMap<unknown, unknown>, around: object[]): FoundFault | undefined {
+function locateInEntries(
+  map: ReadonlyMap<unknown, unknown>,
+  around: object[],
+  replace?: Replacer,
+): FoundFault | undefined {
   for (const [key, item] of map) {
-    const inKey = locate(key, around);
+    const inKey = locate(key, around, replace);
     if (inKey !== undefined) return withStep(inKey, `<key ${nameOf(key)}>`);
-    const inItem = locate(item, around);
+    const inItem = locate(item, around, replace);
     if (inItem !== undefined) return withStep(inItem, `<${nameOf(key)}>`);
   }
   return undefined;

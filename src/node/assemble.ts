@@ -101,7 +101,7 @@ export async function startParts(
     // A started node leaves in the order of `stopParts`.
     unlisten();
     const createEngine = (await options.loadEngine?.()) ?? createOwnEngine;
-    const codec = createMsgpackCodec(options);
+    const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
     const guesses = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);

@@ -20,6 +20,7 @@ import {
   withOverflow,
 } from '../../src/index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { Invoice, Order, plainOrder } from '../database-rows.js';
 
 type Handler = (input: unknown) => unknown;
 type Handlers = Partial<Record<keyof typeof methods, (input: never) => unknown>>;
@@ -229,7 +230,6 @@ async function withoutAnswer(handle: Handler, open: (take: Handler) => Send | Pr
 
 const answeringKinds = ['call', 'streaming call', 'channel', 'request', 'object'];
 const dataKinds = [...answeringKinds, 'one-way call', 'event', 'consumer', 'stored stream'];
-const jsonKinds = ['job', 'shared map'];
 
 describe('one node and two', () => {
   let places: readonly [Place, Place];
@@ -256,14 +256,47 @@ describe('one node and two', () => {
     });
   }
 
-  for (const kind of jsonKinds) {
-    it(`carry JSON in a ${kind}, and refuse bytes`, async () => {
-      const inputs = [{ list: [1] }, Buffer.from('hi'), bytesOf(2), nested];
-      const [first, ...others] = await inBoth((place) => place.run(kind, echo, inputs));
-      assert.deepEqual(first, inputs[0]);
-      assertRefused(others);
+  for (const kind of [...dataKinds, 'job']) {
+    it(`convert rows and restore registered classes in the input of a ${kind}`, async () => {
+      const inputs = await inBoth(async (place) => {
+        const got: unknown[] = [];
+        await place.run(kind, (input) => got.push(input), [new Order(), new Invoice()]);
+        return got;
+      });
+      assert.deepEqual(inputs, [plainOrder, new Invoice()]);
     });
   }
+
+  for (const kind of [...answeringKinds, 'job']) {
+    it(`convert rows and restore registered classes in the answer of a ${kind}`, async () => {
+      const [answer] = await inBoth((place) => place.run(kind, () => [new Order(), new Invoice()], [1]));
+      assert.deepEqual(answer, [kind === 'job' ? JSON.parse(JSON.stringify(plainOrder)) : plainOrder, new Invoice()]);
+    });
+  }
+
+  it('give the next method of an object the state as it is stored', async () => {
+    const [{ cluster, server }] = places;
+    const seen: unknown[] = [];
+    const type = await cluster.settle(
+      server.objects.define('rows', {
+        state: [] as unknown[],
+        methods: {
+          fill: ({ state }) => state.push(new Order(), new Invoice()),
+          look: ({ state }) => seen.push(...state),
+        },
+      }),
+    );
+    const rows = server.objects.get(type, 'x');
+    await cluster.settle(rows.fill().then(() => rows.look()));
+    assert.deepEqual(seen, [plainOrder, new Invoice()]);
+  });
+
+  it('carry JSON in a shared map, and refuse bytes and instances', async () => {
+    const inputs = [{ list: [1] }, Buffer.from('hi'), bytesOf(2), nested, new Money()];
+    const [first, ...others] = await inBoth((place) => place.run('shared map', echo, inputs));
+    assert.deepEqual(first, inputs[0]);
+    assertRefused(others);
+  });
 
   for (const kind of [...answeringKinds, 'job']) {
     it(`give the same errors for a ${kind}`, async () => {
@@ -275,9 +308,9 @@ describe('one node and two', () => {
     });
   }
 
-  for (const kind of [...dataKinds, ...jsonKinds]) {
+  for (const kind of [...dataKinds, 'job', 'shared map']) {
     it(`refuse an input that cannot travel in a ${kind}, with checkValues`, async () => {
-      const inputs = [new Money(), { run: unused }];
+      const inputs = [new WeakMap(), { run: unused }];
       // Without the option, `publish` reports such a value only to `onFault`.
       if (kind === 'event') assertRefused(await places[0].run(kind, echo, inputs));
       else assertRefused(await inBoth((place) => place.run(kind, echo, inputs)));
@@ -286,7 +319,7 @@ describe('one node and two', () => {
 
   for (const kind of answeringKinds) {
     it(`refuse an answer that cannot travel in a ${kind}, with checkValues`, async () => {
-      assertRefused(await inBoth((place) => place.run(kind, () => new Money(), [1])));
+      assertRefused(await inBoth((place) => place.run(kind, () => new WeakMap(), [1])));
     });
   }
 

@@ -11,7 +11,7 @@ export interface BusApi {
   /**
    * Publishes on a plain topic, synchronously. `value` may be a function: it is called at most once, and only if
    * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver would
-   * accept. A value that cannot be sent (no plain data, or above 60 MiB) still reaches this node's subscriptions; other
+   * accept. A value that cannot be sent (such as a promise, or above 60 MiB) still reaches this node's subscriptions; other
    * nodes that subscribed count as `dropped`, and `onFault` reports the reason.
    */
   publish(topic: string, value: unknown, options?: PublishOptions): Receipt;

@@ -20,7 +20,6 @@ import { OpenRequest, type RequestTarget } from './open-request.js';
 import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import {
-  assertData,
   checkRequestManyOptions,
   checkRequestOptions,
   packedOption,
@@ -28,6 +27,7 @@ import {
 } from './publish-options.js';
 import type { Responder } from './responder.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
+import { toReceived } from '../../io/codec/data-codec.js';
 
 /** The timeout of a request without its own. */
 export const requestTimeoutMs = 10_000;
@@ -188,8 +188,8 @@ export class BusRequests {
     value: unknown,
     options: RequestManyOptions & PackedPublishOptions,
   ): readonly RequestTarget[] {
-    const evaluated: unknown = typeof value === 'function' ? value() : value;
-    if (this.#deps.checkValues) assertData(evaluated);
+    const given: unknown = typeof value === 'function' ? value() : value;
+    const evaluated = this.#deps.checkValues ? toReceived(given) : given;
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
     const sound = remote.filter(({ isSuspect }) => !isSuspect);
     const targets = this.#targetsAmong(sound, topic, evaluated, options);

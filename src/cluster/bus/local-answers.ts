@@ -1,7 +1,7 @@
 import { type ErrorOrigin, toReceivedError } from '../../core/error-body.js';
 import type { ClusterError } from '../../core/errors.js';
 import type { AnswerSink } from './answers.js';
-import { assertData } from './publish-options.js';
+import { toReceived } from '../../io/codec/data-codec.js';
 
 /** Passes on what a responder of this node answers, so that the requester sees the same as from another node. */
 export class LocalAnswers implements AnswerSink {
@@ -17,8 +17,7 @@ export class LocalAnswers implements AnswerSink {
   }
 
   onAnswer(value: unknown, headers: Readonly<Record<string, string>>): void {
-    if (this.#checkValues) assertData(value);
-    this.#sink.onAnswer(value, headers);
+    this.#sink.onAnswer(this.#checkValues ? toReceived(value) : value, headers);
   }
 
   onEnd(error: ClusterError | undefined): void {

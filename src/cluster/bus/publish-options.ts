@@ -1,5 +1,3 @@
-import { findDataFault } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
 import { waitMaxMs } from '../../core/limits.js';
 import { checkNumber, checkOptionNames, checkWord, optionError } from '../../core/option-checks.js';
 import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
@@ -92,14 +90,6 @@ function checkAskOptions(options: BusRequestOptions): void {
 /** True for AbortSignals of any realm, such as those that Jest gives to tests. */
 function isAbortSignal(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
-}
-
-/** Throws `invalid-value` with the path of the part that cannot be sent. */
-export function assertData(value: unknown): void {
-  const fault = findDataFault(value);
-  if (fault === undefined) return;
-  const where = fault.path === '' ? 'the value' : fault.path;
-  throw new ClusterError('invalid-value', `${where}: ${fault.why}`, { details: [fault] });
 }
 
 /** A text would be published character by character, which is always a mistake. */

@@ -25,9 +25,10 @@ import type {
   Winners,
 } from './outlet.js';
 import { emptyReceipt, type Recipients, type RecipientGroup } from './delivery-plan.js';
-import { assertData, checkHookedOptions, checkPublishOptions, findPackedOption } from './publish-options.js';
+import { checkHookedOptions, checkPublishOptions, findPackedOption } from './publish-options.js';
 import type { Subscriber } from './subscriber.js';
 import { tenantTurnsOf } from './tenant-turns.js';
+import { toReceived } from '../../io/codec/data-codec.js';
 
 /** Dependencies of `Publisher`. */
 export interface PublisherDeps {
@@ -371,8 +372,7 @@ export class Publisher {
 
   #evaluate(value: unknown): unknown {
     const evaluated: unknown = typeof value === 'function' ? value() : value;
-    if (this.#deps.checkValues) assertData(evaluated);
-    return evaluated;
+    return this.#deps.checkValues ? toReceived(evaluated) : evaluated;
   }
 
   #metadataOf(options: PublishOptions, mark?: string): EventMetadata {

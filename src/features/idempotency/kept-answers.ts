@@ -11,7 +11,7 @@ import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { after } from '../../core/clock.js';
-import { findDataFault, isPlainObject } from '../../core/data.js';
+import { isPlainObject } from '../../core/data.js';
 import { readErrorBody, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError, readField, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
@@ -21,7 +21,9 @@ import { retryDelayMs } from '../../core/time/backoff.js';
 import { sleep } from '../../core/time/waiting.js';
 import { cautiousMs } from '../../core/time/cautious-time.js';
 import type { NodeEnvironment } from '../../host/environment.js';
+import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import { encodeInstance } from '../../io/codec/register-class.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { RegistryCommit } from '../../state/registry/api/registry-backend.js';
 import { idempotencyMetrics } from './idempotency-metrics.js';
@@ -93,11 +95,8 @@ export class KeptAnswers {
     for (const abort of this.#running) abort.abort(new ClusterError('stopped', 'this node has stopped'));
   }
 
-  #createAttempt({ context, input, method }: KeyedCall): Attempt {
-    const fault = findDataFault(input);
-    if (fault !== undefined) {
-      throw new ClusterError('invalid-value', `the input of a call with an idempotency key must be data: ${fault.why}`);
-    }
+  #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
+    const input = toEncodable(given, encodeInstance);
     const { secrets, contexts } = this.#parts;
     const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;

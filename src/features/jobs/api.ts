@@ -23,14 +23,14 @@ export interface JobRun<Input = unknown> {
   readonly condition: RegistryCondition;
 }
 
-/** Does the work. What it returns is kept as JSON, up to 16 KiB. */
+/** Does the work. What it returns is kept, up to 16 KiB. Without an `output` schema it is kept as JSON, apart from registered classes. */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
 
 /** What `start` needs. */
 export interface JobStart extends JobTime {
   /** 1 to 128 bytes. */
   readonly id: string;
-  /** JSON, up to 16 KiB. */
+  /** Any value that a call can send, up to 16 KiB as JSON. */
   readonly input?: unknown;
 }
 

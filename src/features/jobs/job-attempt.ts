@@ -5,17 +5,17 @@ import { after } from '../../core/clock.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
-import { utf8Length } from '../../core/text.js';
 import { endsInTime, sleep, waitFor } from '../../core/time/waiting.js';
 import type { JobRun } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { ListedRun } from './job-board.js';
 import type { JobContext } from './job-context.js';
-import { countLosses, type EndedRecord, putRecord, type RunRecord, valueBytesMax } from './job-records.js';
+import { countLosses, type EndedRecord, putRecord, type RunRecord } from './job-records.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
 import { jobMetrics } from './job-metrics.js';
 import { aloneMs } from './probation.js';
+import { readJobValue, resultToJobValue } from './job-values.js';
 
 /** Time for an aborted handler to end before its run is given back. */
 export const abortMs = 2000;
@@ -111,11 +111,11 @@ export class JobAttempt {
 
   /** The one place that calls a handler. */
   async #call(): Promise<unknown> {
-    const { id, input: stored, attempt } = this.#record;
+    const { id, input: stored, packed, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
     const deadlineAt = clock.now() + (settings.timeoutMs ?? Infinity);
     // The handler may change its input; the next attempt gets the original.
-    const copy: unknown = stored === undefined ? undefined : JSON.parse(JSON.stringify(stored));
+    const copy = readJobValue(stored, packed);
     // Also without a schema this waits: the worker must know this attempt before the handler can call `stop`.
     const input = await (schema === undefined ? copy : checkValue(schema, copy, `the input of ${name}`));
     this.#isInputAccepted = true;
@@ -153,8 +153,8 @@ export class JobAttempt {
 
   #keep(result: unknown): readonly RegistryWrite[] {
     try {
-      if (utf8Length(JSON.stringify([result])) - 2 <= valueBytesMax) return this.#end({ state: 'done', result });
-      throw new ClusterError('too-large', `a result may have ${valueBytesMax} bytes`);
+      const { json, packed } = resultToJobValue(result, this.#job.output !== undefined);
+      return this.#end({ state: 'done', result: json, packed });
     } catch (error) {
       this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#describe(error));
       return this.#end({ state: 'done' });
@@ -186,7 +186,7 @@ export class JobAttempt {
     return putRecord(this.#job.paths.run(this.#key), { ...this.#record, refusal: undefined, ...counts });
   }
 
-  #end(outcome: Pick<EndedRecord, 'state' | 'result' | 'error' | 'run'>): readonly RegistryWrite[] {
+  #end(outcome: Pick<EndedRecord, 'state' | 'result' | 'packed' | 'error' | 'run'>): readonly RegistryWrite[] {
     const { paths, nodeName: node, clock } = this.#job;
     const { id, attempt } = this.#record;
     this.#count(outcome.state);

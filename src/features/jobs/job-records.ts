@@ -2,6 +2,7 @@ import { hashText } from '../../core/hash.js';
 import type { JobInfo, JobStatus } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../state/registry/api/registry-checks.js';
+import { readJobValue, showJobValue } from './job-values.js';
 
 const format = 1;
 /** Nodes that know no delay would run such a run at once. They report a record of this format and leave it alone. */
@@ -12,13 +13,13 @@ export const jobsRoot = '/jobs';
 export const shards = 64;
 /** All runs by the schedule have this key, so they never overlap. No escaped id equals it. */
 export const scheduledKey = '%scheduled';
-/** The limit for an input and for a result. */
-export const valueBytesMax = 16_384;
 
 /** A run that has not ended. Fields that this release does not know stay in it through all attempts, and through `retry`. */
 export interface RunRecord {
   readonly id: string;
   readonly input?: unknown;
+  /** `JobValue.packed` of the input. Nothing has checked that. */
+  readonly packed?: unknown;
   /** The context of `start`, as an object of texts. Nothing has checked that. */
   readonly headers?: unknown;
   readonly attempt: number;
@@ -36,6 +37,8 @@ export interface RunRecord {
 export interface EndedRecord extends JobStatus {
   readonly node: string;
   readonly endedAtMs: number;
+  /** `JobValue.packed` of the result. Nothing has checked that. */
+  readonly packed?: unknown;
   /** What `retry` starts again. Only failed runs have it, and none that an earlier release has ended. */
   readonly run?: RunRecord | undefined;
 }
@@ -118,7 +121,10 @@ export function putRecord(path: string, record: RunRecord | ScheduleRecord | End
 }
 
 /** An open run as programs see it. `node` has its claim. */
-export function runToInfo({ id, attempt, dueAtMs, input, refusal }: RunRecord, node: string | undefined): JobInfo {
+export function runToInfo(
+  { id, attempt, dueAtMs, input, packed, refusal }: RunRecord,
+  node: string | undefined,
+): JobInfo {
   const isRefused = typeof refusal === 'string' && node === undefined && attempt > 0;
   return {
     id,
@@ -127,13 +133,19 @@ export function runToInfo({ id, attempt, dueAtMs, input, refusal }: RunRecord, n
     ...(node !== undefined && { node }),
     ...(dueAtMs !== undefined && { dueAtMs }),
     ...(isRefused && { error: refusal }),
-    ...(input !== undefined && { input }),
+    ...(input !== undefined && { input: showJobValue(input, packed) }),
   };
 }
 
 /** An ended run as programs see it. */
-export function endedToInfo({ run, ...status }: EndedRecord): JobInfo {
-  return run?.input === undefined ? status : { ...status, input: run.input };
+export function endedToInfo({ run, packed, ...status }: EndedRecord): JobInfo {
+  if (packed !== undefined) return { ...status, result: showJobValue(status.result, packed) };
+  return run?.input === undefined ? status : { ...status, input: showJobValue(run.input, run.packed) };
+}
+
+/** The outcome of an ended run. Throws `invalid-value` if its result cannot be decoded. */
+export function endedToStatus({ run: _run, packed, ...status }: EndedRecord): JobStatus {
+  return packed === undefined ? status : { ...status, result: readJobValue(status.result, packed) };
 }
 
 /** `undefined` if the text is no run in a known format. */
@@ -157,10 +169,10 @@ export function findSchedule(text: string): ScheduleRecord | undefined {
 
 /** `undefined` if the text is no ended run in a known format. */
 export function findEnded(text: string): EndedRecord | undefined {
-  const { id, state, attempt, node, result, error, endedAtMs, isCancelled, run } = readFields(text);
+  const { id, state, attempt, node, result, packed, error, endedAtMs, isCancelled, run } = readFields(text);
   if (typeof id !== 'string' || typeof attempt !== 'number') return undefined;
   if (typeof node !== 'string' || typeof endedAtMs !== 'number') return undefined;
-  if (state === 'done') return { id, state, attempt, node, endedAtMs, result };
+  if (state === 'done') return { id, state, attempt, node, endedAtMs, result, packed };
   if (state !== 'failed' || typeof error !== 'string') return undefined;
   return { id, state, attempt, node, endedAtMs, error, ...(isCancelled === true && { isCancelled }), run: toRun(run) };
 }

@@ -4,7 +4,7 @@ import { onAbort } from '../../core/abort-listener.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkFunction, checkOptionNames } from '../../core/option-checks.js';
-import { checkJson, checkName } from '../../core/stored-values.js';
+import { checkName } from '../../core/stored-values.js';
 import type { RegistryCondition, RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type {
   DefinedJob,
@@ -28,6 +28,7 @@ import {
   createRun,
   type EndedRecord,
   endedToInfo,
+  endedToStatus,
   findEnded,
   findRun,
   idToKey,
@@ -36,12 +37,13 @@ import {
   type RunRecord,
   runToInfo,
   scheduledKey,
-  valueBytesMax,
 } from './job-records.js';
 import { resolveJobSettings } from './job-settings.js';
 import { JobWorker } from './job-worker.js';
 import { listFields, timeFields, waitFields } from './options.js';
 import { Probation } from './probation.js';
+import { toReceived } from '../../io/codec/data-codec.js';
+import { toJobValue } from './job-values.js';
 
 const startNames = new Set(['id', 'input', 'delay', 'delayMs', 'at']);
 /** How often `cancel` reads a run that changes meanwhile. Then it rejects with `conflict`. */
@@ -85,11 +87,11 @@ export class NodeJobs implements Jobs {
     const { id, input, ...time } = run;
     const key = keyOf(id);
     const dueAtMs = this.#findDueAtMs(time, 'start');
-    if (input !== undefined) checkJson('the input of a job', input, valueBytesMax);
+    const { json, packed } = toJobValue('the input of a job', input);
     const headers = this.#deps.contexts?.findHeaders();
-    // The input is stored as it was given, because what a schema returns need not be JSON.
-    const write = putRecord(paths.run(key), { ...createRun(id, input), headers, dueAtMs });
-    if (schema !== undefined) await checkValue(schema, input, `the input of ${name}`);
+    // The input is stored as it was given, because each attempt applies the schema again.
+    const write = putRecord(paths.run(key), { ...createRun(id, json), packed, headers, dueAtMs });
+    if (schema !== undefined) await checkValue(schema, toReceived(input), `the input of ${name}`);
     const { committed } = await this.#deps.registry.commit({
       conditions: absent(paths.run(key), paths.ended(key), ...fullMarks(paths, dueAtMs)),
       writes: [write],
@@ -104,6 +106,7 @@ export class NodeJobs implements Jobs {
   ): Promise<JobStatus<Result> | undefined>;
   async status(job: Job, id?: string): Promise<JobStatus | undefined> {
     const stored = await this.#read(pathsOf(job), id === undefined ? scheduledKey : keyOf(id));
+    if (stored?.ended !== undefined) return endedToStatus(stored.ended);
     return stored && withoutInput(stored.info);
   }
 
@@ -200,7 +203,7 @@ export class NodeJobs implements Jobs {
       undo.push(() => watch.unsubscribe());
     });
     try {
-      return withoutInput(endedToInfo(read(await ended, findEnded)));
+      return endedToStatus(read(await ended, findEnded));
     } finally {
       for (const step of undo) step();
     }

@@ -1,4 +1,5 @@
-import { cloneData, findDataFault } from '../../core/data.js';
+import { cloneData } from '../../core/data.js';
+import { toPackable } from '../../io/codec/data-codec.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { describeGiven } from '../../core/option-checks.js';
 import { defineObject } from './define-object.js';
@@ -47,7 +48,7 @@ export class EarlyObjects implements KeyedObjects {
 
   async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
     // The caller may change its input before the module is there to encode it.
-    const kept = findDataFault(input) === undefined ? cloneData(input) : input;
+    const kept = cloneData(toPackable(input));
     this.#early += 1;
     const objects = await this.#load();
     this.#early -= 1;

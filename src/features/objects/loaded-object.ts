@@ -7,6 +7,7 @@ import { dueNowMs } from '../../core/time/cautious-time.js';
 import { noTexts, withMeta } from '../../cluster/rpc/context-meta.js';
 import type { WorkLimit } from '../../cluster/rpc/open-context.js';
 import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.js';
+import { countConversions } from '../../io/codec/data-codec.js';
 import type { CallResult } from '../../state/placement/api.js';
 import { MethodRun, type RunOwner } from './method-run.js';
 import { callKinds, nonePlanned, type ObjectCall, type ObjectRecord, type PlannedCall } from './object-wire.js';
@@ -243,9 +244,11 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     try {
       const answer = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
       if (run.isRead && run.reminder === undefined) return { answer };
+      const conversions = countConversions();
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
       if (value !== undefined) run.checkCapacity(value);
-      this.state = run.state;
+      // The next method must find the same instances or plain data as after a move or a restart.
+      this.state = value === undefined || countConversions() === conversions ? run.state : wire.readRecord(value).state;
       this.#isCurrent = !run.isDeleted;
       if (run.isDeleted) run.reminders = run.timers = nonePlanned;
       if (run.reminders !== this.reminders) this.#setReminders(run.reminders);

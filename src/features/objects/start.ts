@@ -25,7 +25,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const { parts, bus, rpc } = host;
   const { clock, logger } = parts;
   const placement = await placementOf(host);
-  const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }));
+  const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts, links, membership } = host.clusterParts;
   const takesHeaders = (): boolean =>

@@ -1,22 +1,47 @@
-import { type CheckWide, type DataFault, findDataFault, isData, notData, toOwnData } from '../../core/data.js';
+import {
+  type CheckWide,
+  type DataFault,
+  findDataFault,
+  isData,
+  notData,
+  type Replacer,
+  toOwnData,
+} from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
+import { instanceToData } from '../../core/instances.js';
 import { textToBytes } from '../../core/text.js';
+import { unwrapInstances, wrapInstance } from './class-envelope.js';
+import { encodeInstance } from './register-class.js';
 
 /** The most fields of an object, and bytes of the name of a field, that the MessagePack of every release reads. */
 export const fieldsMax = 65_535;
 
-/** Returns the value in a form that codecs can carry. Throws `invalid-value` with the path of the part that is not data. */
-export function toEncodable(value: unknown): unknown {
+/** Returns the value as data, by default with its instances converted as for JSON. Throws `invalid-value` with the path of the part that is not data. */
+export function toEncodable(value: unknown, replace: Replacer = instanceToData): unknown {
   try {
-    const own = toOwnData(value);
+    const own = toOwnData(value, replace);
     if (own !== notData) return own;
   } catch {
-    // A getter of the value threw: the search below says so.
+    // A getter or `toJSON` threw: the search below says so.
   }
-  throw dataError(findDataFault(value) ?? { path: '', why: 'it is not data' });
+  // Envelopes would show in the path. If there is no fault without them, their levels are the fault.
+  const fault = findDataFault(value, replace === wrapInstance ? encodeInstance : replace);
+  throw dataError(fault ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
 }
 
-/** `toEncodable` for the MessagePack of nodes and streams, which also has `fieldsMax`. `check` MUST call `checkWidth`. */
+/** Returns what another node would get, or the value itself if it is data. Throws `invalid-value`. */
+export function toReceived(value: unknown): unknown {
+  return findDataFault(value) === undefined ? value : unwrapInstances(toEncodable(value, wrapInstance));
+}
+
+let conversionCount = 0;
+
+/** The number of values that `toPackable` had to convert. If encoding leaves it as it was, the value has no instances. */
+export function countConversions(): number {
+  return conversionCount;
+}
+
+/** `toEncodable` for the MessagePack of nodes and streams, which also has registered classes and `fieldsMax`. `check` MUST call `checkWidth`. */
 export function toPackable(value: unknown, check: CheckWide = checkWidth): unknown {
   try {
     if (isData(value, 0, check)) return value;
@@ -24,7 +49,8 @@ export function toPackable(value: unknown, check: CheckWide = checkWidth): unkno
     // Other errors come from a getter, and `toEncodable` says so.
     if (error instanceof ClusterError && error.code === 'invalid-value') throw error;
   }
-  const own = toEncodable(value);
+  conversionCount += 1;
+  const own = toEncodable(value, wrapInstance);
   isData(own, 0, check);
   return own;
 }

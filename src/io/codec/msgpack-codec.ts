@@ -1,7 +1,9 @@
 import { Packr } from 'msgpackr';
 import { countCheckedMaps, hasMap } from '../../core/data.js';
+import type { Logger } from '../../core/logger.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
+import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.js';
 import { malformed, toPackable } from './data-codec.js';
 import { canGenerate } from './generate.js';
 import { gcTrigger } from './gc-trigger.js';
@@ -32,10 +34,10 @@ export interface MsgpackOptions {
   readonly compiledShapes?: boolean;
 }
 
-/** Creates the codec that nodes use among themselves. */
-export function createMsgpackCodec(options: MsgpackOptions = {}): LaneCodec {
+/** Creates the codec that nodes use among themselves. `logger` hears of received classes that are not registered. */
+export function createMsgpackCodec(options: MsgpackOptions = {}, logger?: Logger): LaneCodec {
   const isGenerating = options.codeGeneration !== false && canGenerate();
-  return new MsgpackCodec(isGenerating, options.compiledShapes !== false);
+  return new MsgpackCodec(isGenerating, options.compiledShapes !== false, true, logger);
 }
 
 /** The same format. Bytes in a decoded value are views of the input, so neither may change. */
@@ -49,11 +51,12 @@ export const shapesCapability = 'shapes-1';
 /**
  * MessagePack by msgpackr. The first byte of a value says how the rest is written: objects as maps (the usual case), objects as records
  * defined in place (when the value has a `Map` in it), records that the lane has defined, or a shape that the lane has defined. Values
- * that are not data are refused before they are encoded, and received bytes are checked before they are decoded.
+ * that are not data are converted or refused first, and received bytes are checked before they are decoded.
  */
 class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly name = 'application/msgpack';
   readonly capabilities: readonly string[] = [shapesCapability];
+  readonly onUnknownClass: OnUnknownClass | undefined;
   readonly #isGenerating: boolean;
   readonly #hasShapes: boolean;
   readonly #copiesBuffers: boolean;
@@ -61,7 +64,8 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly #inline = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
   readonly #scanner = new MsgpackScanner();
 
-  constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true) {
+  constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true, logger?: Logger) {
+    this.onUnknownClass = logger && createUnknownClassWarning(logger);
     this.#plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true, copyBuffers });
     this.#isGenerating = isGenerating;
     this.#hasShapes = hasShapes;
@@ -117,6 +121,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     if (fault !== undefined) throw malformed(this.name, fault);
     if (!this.#copiesBuffers) return unpack(packr, range);
     gcTrigger.count(this.#scanner.arrayBytes);
-    return unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    const value = unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    return this.#scanner.hasEnvelope ? unwrapInstances(value, this.onUnknownClass) : value;
   }
 }

@@ -3,9 +3,11 @@ import { type ByteWriter, keptBytesMax } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Codec } from './api.js';
 import { malformed } from './data-codec.js';
+import type { OnUnknownClass } from './class-envelope.js';
 
 /** The self-contained forms. Lanes use them for values that fit no definition. */
 export interface MsgpackForms extends Codec {
+  readonly onUnknownClass: OnUnknownClass | undefined;
   /** `encode` for a value that was checked to be data. */
   pack(value: unknown): Uint8Array;
   /** Like `pack`, but the result is valid only until the next call of this codec. */

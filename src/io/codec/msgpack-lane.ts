@@ -1,10 +1,11 @@
 import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter, keptBytesMax } from '../../core/bytes.js';
-import type { CheckWide } from '../../core/data.js';
+import { type CheckWide, isData } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { isWellFormed } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
+import { unwrapInstances } from './class-envelope.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';
 import { gcTrigger } from './gc-trigger.js';
 import { isHeavyText, packKnown } from './known-bytes.js';
@@ -65,7 +66,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#shapes = hasShapes
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
-          check: toPackable,
+          isData: (value) => isData(value, 0, checkWidth),
           pack: (value) => codec.packBriefly(value),
         })
       : undefined;
@@ -300,7 +301,8 @@ export class SharedDecoder implements LaneDecoder {
     if (bytes[0] === plainByte && looksRaw(bytes, 0, bytes.length)) return this.decode(bytes, 0, bytes.length);
     const readLeaf = (range: ByteRange): unknown => this.#unpack(range);
     const shared = this.#structures.slice(0, this.#sizes.length);
-    const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf }, bytes);
+    const { onUnknownClass } = this.#codec;
+    const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf, onUnknownClass }, bytes);
     if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
     // A shape is small, but the values in its tail may be large. The first reading finds them, and the second one puts them in their places.
     const [inner, texts]: [ByteRange[], ByteRange[]] = [[], []];
@@ -326,7 +328,8 @@ export class SharedDecoder implements LaneDecoder {
     const fault = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
     if (fault !== undefined) throw malformed(this.#codec.name, fault);
     gcTrigger.count(this.#scanner.arrayBytes);
-    return unpack(this.#packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    const value = unpack(this.#packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    return this.#scanner.hasEnvelope ? unwrapInstances(value, this.#codec.onUnknownClass) : value;
   }
 
   #weigh(bytes: Uint8Array, start: number, end: number): void {

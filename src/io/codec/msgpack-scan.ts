@@ -1,4 +1,5 @@
 import { dataDepthMax } from '../../core/data.js';
+import { isEnvelopeAt } from './class-envelope.js';
 
 /**
  * Checks received MessagePack before it is decoded, without building anything: all lengths fit into the bytes, nesting is bounded, every
@@ -10,6 +11,8 @@ export class MsgpackScanner {
   arrayBytes = 0;
   /** The last value has a `bin`, which stands for a Buffer. */
   hasBuffer = false;
+  /** The last value has an instance of a registered class. */
+  hasEnvelope = false;
   readonly #open = new Int32Array(dataDepthMax + 2);
   #bytes: Uint8Array = noBytes;
   #at = 0;
@@ -37,6 +40,7 @@ export class MsgpackScanner {
     this.#heapBytes = 0;
     this.arrayBytes = 0;
     this.hasBuffer = false;
+    this.hasEnvelope = false;
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
@@ -182,6 +186,7 @@ export class MsgpackScanner {
     if (type === 0x73 && length === 1) {
       // A Set: a filler byte, then an array.
       this.#at += 1;
+      this.hasEnvelope ||= isEnvelopeAt(this.#bytes, this.#at);
       return this.#enter(1);
     }
     this.arrayBytes += length;

@@ -15,8 +15,8 @@ import { FastPathGate } from './fast-path-gate.js';
 export interface ShapeCacheHost {
   /** Adds a definition, which every lane will carry. Returns the number of definitions. */
   define(bytes: Uint8Array): number;
-  /** Throws `invalid-value` for a value that is not data. */
-  check(value: unknown): void;
+  /** False for a value that must be converted or refused, which no shape can write. */
+  isData(value: unknown): boolean;
   /** Encodes a value that was checked to be data, in a self-contained form. */
   pack(value: unknown): Uint8Array;
 }
@@ -92,7 +92,7 @@ export class ShapeCache {
   }
 
   #learn(value: object): KnownShape | undefined {
-    this.#host.check(value);
+    if (!this.#host.isData(value)) return undefined;
     const seen = describeShape(value);
     if (seen === undefined) return undefined;
     const signature = signatureOf(seen);

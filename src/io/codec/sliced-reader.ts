@@ -2,6 +2,7 @@ import { createNumberList, numberListMin } from '../../core/collections/number-l
 import { dataDepthMax } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Sliced } from '../../core/time/slices.js';
+import { type OnUnknownClass, unwrapSet } from './class-envelope.js';
 import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
 import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
@@ -15,6 +16,7 @@ export interface SlicedReaderDeps {
   readonly heapBytesMax: number;
   /** Checks and decodes one value that contains no others. */
   readonly readLeaf: (range: ByteRange) => unknown;
+  readonly onUnknownClass?: OnUnknownClass | undefined;
 }
 
 /** A step is about one number. A slice takes two to five milliseconds. */
@@ -250,7 +252,7 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return this.#note(set, from);
+    return unwrapSet(this.#note(set, from), this.#deps.onUnknownClass);
   }
 
   /** A record that is defined in place: its keys, and the values of its first use. */

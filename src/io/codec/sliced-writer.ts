@@ -1,9 +1,10 @@
 import { Packr } from 'msgpackr';
 import { ByteWriter } from '../../core/bytes.js';
-import { isPlainObject } from '../../core/data.js';
+import { isData, isPlainObject } from '../../core/data.js';
 import { textInto } from '../../core/text.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
-import { fieldsMax, isNameTooLong } from './data-codec.js';
+import { wrapInstance } from './class-envelope.js';
+import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
 import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
 import { isWideCount, noteWide } from './wide-objects.js';
 
@@ -30,7 +31,7 @@ const [firstRecordId, recordsMax] = [0x60, 32];
 const fractionView = new DataView(new ArrayBuffer(8));
 
 /**
- * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it is data, and MUST NOT change meanwhile.
+ * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it can be sent, and MUST NOT change meanwhile.
  * The result has the form of the part, or else records. Returns `undefined` if the value does not fit that form, or if the size of a collection has changed.
  */
 export function packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
@@ -104,14 +105,30 @@ class SlicedWriter {
       this.#fraction(value);
       return undefined;
     }
-    if (typeof value === 'object' && value !== null) {
-      if (Array.isArray(value)) return this.#list(value, value.length);
-      if (value instanceof Map) return this.#map(value);
-      if (value instanceof Set) return this.#set(value);
-      if (isPlainObject(value)) return this.#form === inlineByte ? this.#record(value) : this.#object(value);
-    }
+    if (typeof value === 'object' && value !== null) return this.#beginObject(value);
     this.#packLeaf(value, this.#writer);
     return undefined;
+  }
+
+  #beginObject(value: object): Sliced<void> | undefined {
+    if (Array.isArray(value)) return this.#list(value, value.length);
+    if (value instanceof Map) return this.#map(value);
+    if (value instanceof Set) return this.#set(value);
+    if (isPlainObject(value)) return this.#form === inlineByte ? this.#record(value) : this.#object(value);
+    if (!isData(value, 0)) return this.#beginInstance(value);
+    this.#packLeaf(value, this.#writer);
+    return undefined;
+  }
+
+  /** A decoder also returns instances of registered classes. */
+  #beginInstance(value: object): Sliced<void> | undefined {
+    try {
+      return this.#begin(toEncodable(value, wrapInstance));
+    } catch {
+      // The usual encoder gets the value next, and reports the error to its sender.
+      this.#fits = false;
+      return undefined;
+    }
   }
 
   /** The bytes of msgpackr, for which it would make two objects. */

@@ -1,5 +1,5 @@
 import { isNumberList } from '../../core/collections/number-list.js';
-import { isDate } from '../../core/data.js';
+import { isData, isDate } from '../../core/data.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
 
 /** A step is one part. A slice takes two to five milliseconds. */
@@ -23,7 +23,7 @@ export class ValueSnapshot {
   #numberAt = 0;
   #otherAt = 0;
 
-  /** The value MUST be plain data. A part that changes after its turn no longer matches. */
+  /** A value with an instance of a class never matches. A part that changes after its turn no longer matches. */
   static *take(value: object): Sliced<ValueSnapshot> {
     const snapshot = new ValueSnapshot();
     yield* snapshot.#addAll([value], 0);
@@ -75,7 +75,8 @@ export class ValueSnapshot {
   #addContent(part: object, depth: number): number {
     this.#depth = Math.max(this.#depth, depth);
     const bytes = findBytes(part);
-    this.#addNumber(bytes?.length ?? Number(part));
+    // `valueOf` of an instance may throw.
+    this.#addNumber(bytes?.length ?? (isData(part, 0) ? Number(part) : NaN));
     if (bytes === undefined) return 1;
     this.#others.push(new Uint8Array(bytes));
     this.#copiedBytes += 200 + bytes.length;

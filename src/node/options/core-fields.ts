@@ -249,7 +249,7 @@ export const processFields = fields({
   closeNearHeapLimit: boolean({ usual: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
   exposeStacks: boolean({ usual: false }),
-  /** For tests: refuses values that cannot be sent to other nodes, such as instances of classes, even in calls, events and requests inside this node. */
+  /** For tests: converts instances of classes and refuses values as if they were sent to another node, even in calls, events and requests inside this node. */
   checkValues: boolean({ usual: false }),
   /**
    * Lets `meta`, deadline, cancellation and trace pass from each handler to what it sends; see `node.context`. On Node 20 this makes every promise

@@ -51,7 +51,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const [createExtension] = await host.loadExtensions(streamsExtension);
   assert(createExtension !== undefined, 'a feature that carries records between clusters');
   const extension = createExtension(() => streams);
-  const codec = createMsgpackCodec(host.options);
+  const codec = createMsgpackCodec(host.options, host.environment.logger);
   const { clock, logger, secrets } = environment;
   const leaders = storage && new PatientTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, leaders);

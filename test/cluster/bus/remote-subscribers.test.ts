@@ -4,7 +4,7 @@ import type { BusFault, GroupStrategy } from '../../../src/cluster/bus/api.js';
 import { TestCluster } from './three-nodes.js';
 
 class Order {
-  readonly id = 7;
+  readonly lines = Promise.resolve([]);
 }
 
 describe('a publisher and the subscriptions of its node', () => {
@@ -37,7 +37,12 @@ describe('a publisher and the subscriptions of its node', () => {
       Array.from({ length: 7 }, () => order),
     );
     assert.deepEqual(
-      faults.map(({ kind, topic, error }) => [kind, topic, error.code, /an instance of Order/.test(error.message)]),
+      faults.map(({ kind, topic, error }) => [
+        kind,
+        topic,
+        error.code,
+        /lines: an instance of Promise/.test(error.message),
+      ]),
       Array.from({ length: 3 }, () => ['unsendable', '/order', 'invalid-value', true]),
     );
     await cluster.stop();

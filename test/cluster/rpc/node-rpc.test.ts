@@ -391,17 +391,20 @@ describe('the calls of a node', () => {
     const logger = { ...silentLogger, warn: (_text: string, fields?: LogFields) => lines.push(fields) };
     cluster = new MemoryRpc(simulator, simulator.random, { logger, codec: createMsgpackCodec() });
     const { rpc } = await cluster.add('a');
-    const boilers = defineService('boilers', { version: '1.0.0', methods: { find: call<string, unknown>() } });
+    const boilers = defineService('boilers', { version: '1.0.0', methods: { find: call<RegExp, unknown>() } });
     class Boiler {
       celsius = 20;
     }
     rpc.register(boilers, { find: () => new Boiler() });
     for (let count = 0; count < 3; count += 1) {
-      const found = await simulator.settle(rpc.client(boilers, { timeoutMs: 500 }).find('b1'), 1000);
+      const found = await simulator.settle(rpc.client(boilers, { timeoutMs: 500 }).find(/b1/), 1000);
       assert.ok(found instanceof Boiler);
     }
-    const why = 'the value: an instance of Boiler is not data; send a plain object';
-    assert.deepEqual(lines, [{ method: 'boilers.find', part: 'answer', why }]);
+    const why = 'the value: an instance of RegExp is not data; send a plain object';
+    assert.deepEqual(lines, [
+      { method: 'boilers.find', part: 'input', why },
+      { method: 'boilers.find', part: 'answer', at: 'the value' },
+    ]);
   });
 
   it('adds the tags of the node to those of its instances', async () => {

@@ -622,7 +622,7 @@ describe('the input of jobs', () => {
     await define('a', {});
     await assert.rejects(define('a', {}), { code: 'in-use' });
     await assert.rejects(start(''), { code: 'invalid-value' });
-    await assert.rejects(start('x', new Map()), { code: 'invalid-value' });
+    await assert.rejects(start('x', new WeakMap()), { code: 'invalid-value' });
     await assert.rejects(start('x', 'x'.repeat(20_000)), { code: 'too-large' });
   });
 

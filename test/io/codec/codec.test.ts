@@ -155,10 +155,10 @@ describe('codec', () => {
 
   it('names the part of a value that is not data', () => {
     class Point {
-      x = 1;
+      x = new WeakSet();
     }
     const cases: readonly (readonly [unknown, RegExp])[] = [
-      [{ a: [1, { b: new Point() }] }, /a\[1\]\.b: an instance of Point/],
+      [{ a: [1, { b: new Point() }] }, /a\[1\]\.b\.x: an instance of WeakSet/],
       [new Map([['k', () => 1]]), /<k>: a function/],
       [new Set([Symbol('x')]), /\[0\]: a symbol/],
       [new Error('x'), /the value: an instance of Error/],

@@ -30,9 +30,9 @@ export class LocalAttempt implements StreamAttempt {
 
   next(value: unknown): void {
     if (this.port.ended) return;
-    this.#check.checkItem(value);
+    const item = this.#check.passItem(value);
     this.port.inputs -= 1;
-    this.served?.receive(value);
+    this.served?.receive(item);
   }
 
   complete(): void {
@@ -78,9 +78,9 @@ export class LocalPort implements AnswerPort {
 
   item(value: unknown): void {
     if (this.ended) return;
-    this.#check.checkItem(value);
+    const item = this.#check.passItem(value);
     this.answers -= 1;
-    this.#listener.value(value);
+    this.#listener.value(item);
   }
 
   answer(value: unknown): void {

@@ -1,12 +1,15 @@
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { findDataFault } from '../../../core/data.js';
+import { errorText, withoutCode } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { toReceived } from '../../../io/codec/data-codec.js';
 import { isHeavy } from '../../../io/codec/known-bytes.js';
+import { findClassOf } from '../../../io/codec/register-class.js';
 
 /**
  * Warns of values that work only inside this node. They are passed on as they are, instances of classes included, so a program could call its
  * own node for months and fail when another node serves the method. The first input and the first answer of each method are
- * therefore encoded once, without being sent. With the option `checkValues` every value is, and the call fails as it would over a link.
+ * therefore encoded once, without being sent. With the option `checkValues` every value is, and it is converted or refused as over a link.
  */
 export class LocalCheck {
   readonly #name: string;
@@ -26,35 +29,27 @@ export class LocalCheck {
     this.#isAnswerDue = !isStrict;
   }
 
-  /** With `checkValues`, the error for a value that could not be sent. */
-  findRefusal(value: unknown): ClusterError | undefined {
-    if (!this.#isStrict) return undefined;
-    try {
-      this.#codec.encode(value);
-      return undefined;
-    } catch (error) {
-      return ClusterError.from(error, 'invalid-value');
-    }
+  /** Returns the value for the receiver. With `checkValues`, it throws `invalid-value` for one that could not be sent. */
+  passItem(value: unknown): unknown {
+    if (!this.#isStrict) return value;
+    this.#codec.encode(value);
+    return toReceived(value);
   }
 
-  /** Throws the result of `findRefusal`. */
-  checkItem(value: unknown): void {
-    const refusal = this.findRefusal(value);
-    if (refusal !== undefined) throw refusal;
-  }
-
-  checkInput(value: unknown): void {
-    if (!this.#isInputDue) return;
+  /** Like `passItem`, and warns of the first input. */
+  passInput(value: unknown): unknown {
+    if (!this.#isInputDue) return this.passItem(value);
     this.#isInputDue = false;
     this.#check('input', value);
+    return value;
   }
 
-  /** Throws like `checkItem`. */
-  checkAnswer(value: unknown): void {
-    this.checkItem(value);
-    if (!this.#isAnswerDue) return;
+  /** Like `passItem`, and warns of the first answer. */
+  passAnswer(value: unknown): unknown {
+    if (!this.#isAnswerDue) return this.passItem(value);
     this.#isAnswerDue = false;
     this.#check('answer', value);
+    return value;
   }
 
   #check(part: string, value: unknown): void {
@@ -65,7 +60,12 @@ export class LocalCheck {
     } catch (error) {
       const why = withoutCode(errorText(error));
       const text = 'a call inside this node has a value that other nodes cannot get; use plain data';
-      this.#logger.warn(text, { method: this.#name, part, why });
+      return this.#logger.warn(text, { method: this.#name, part, why });
     }
+    const fault = findDataFault(value, (one) => findClassOf(one)?.encode(one) ?? one);
+    if (fault === undefined) return;
+    const text =
+      'a call inside this node passes an instance that other nodes get as plain data; use plainData or registerClass';
+    this.#logger.warn(text, { method: this.#name, part, at: fault.path === '' ? 'the value' : fault.path });
   }
 }

@@ -233,8 +233,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #openHere(target: Target): void {
     const { method, input, credit } = this.#parts;
     const { shared, kind, service, name, local } = method;
-    const refusal = kind === 'stream' ? local.findRefusal(input) : undefined;
-    if (refusal !== undefined) return this.#attemptFailed({ error: refusal, notExecuted: true, peerFailed: false });
+    let passed: unknown;
+    try {
+      if (kind === 'stream') passed = local.passItem(input);
+    } catch (thrown) {
+      const error = ClusterError.from(thrown, 'invalid-value');
+      return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
+    }
     const attempt = new LocalAttempt(this, credit, shared.origin, local);
     const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#head(), attempt.port);
     if (served instanceof ClusterError) {
@@ -243,7 +248,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     }
     attempt.served = served;
     this.#current = attempt;
-    served.start(kind === 'stream' ? input : undefined);
+    served.start(passed);
   }
 
   #refused(target: Target, why: 'down' | 'full'): void {

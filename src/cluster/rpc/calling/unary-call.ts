@@ -155,8 +155,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   /** A handler of this node answers. */
   answer(value: unknown): void {
     if (this.queue === undefined) return;
-    this.#method.local.checkAnswer(value);
-    this.#succeed(value);
+    this.#succeed(this.#method.local.passAnswer(value));
   }
 
   item(value: unknown): void {
@@ -216,20 +215,23 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 
   #callHere(target: Target, now: MonotonicMs): void {
     const { service, name, kind, shared, local } = this.#method;
-    const wrong = local.findRefusal(this.#input);
-    if (wrong !== undefined) return this.#failed(wrong, true, false);
-    local.checkInput(this.#input);
+    let input: unknown;
+    try {
+      input = local.passInput(this.#input);
+    } catch (error) {
+      return this.#failed(ClusterError.from(error, 'invalid-value'), true, false);
+    }
     const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#head(now), this);
     if (served instanceof ClusterError) {
       this.#failed(served, true, false);
       return;
     }
     // The caller of a one-way method would not hear a later refusal.
-    const refusal = kind === 'one-way' ? served.findRefusal(this.#input) : undefined;
+    const refusal = kind === 'one-way' ? served.findRefusal(input) : undefined;
     if (refusal !== undefined) return this.#failed(refusal, true, false);
     this.#current = served;
     // Later, so that a handler never runs inside the caller's own call, as with other nodes.
-    void resolved.then(() => served.start(this.#input));
+    void resolved.then(() => served.start(input));
     if (kind === 'one-way' && this.queue !== undefined) this.#succeed(undefined);
   }
 

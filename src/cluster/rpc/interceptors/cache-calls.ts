@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { ClientInterceptor, OutgoingCall, RegisterOptions } from '../service-types.js';
+import { toReceived } from '../../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { readField } from '../../../core/errors.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
@@ -130,7 +131,9 @@ class Answers {
   async #load(key: string, call: OutgoingCall, next: Next): Promise<Uint8Array> {
     this.#stats.misses += 1;
     const expiresAt = this.#settings.now() + this.#settings.ttlMs;
-    const answer = Promise.resolve(next(call)).then((value) => new Uint8Array(this.#codec.encode(value)));
+    // A handler of this node must not see more of an instance than the key has, such as its private fields.
+    const sent = { ...call, input: toReceived(call.input) };
+    const answer = Promise.resolve(next(sent)).then((value) => new Uint8Array(this.#codec.encode(value)));
     const entry = { expiresAt, answer, bytes: 0 };
     this.#remove(key);
     this.#entries.set(key, entry);

@@ -1,0 +1,51 @@
+/** Converts instances of classes to data by the rules of `JSON.stringify`. */
+import { isPlainObject, notData } from './data.js';
+
+/** The built-in classes that are data, in any realm. */
+const dataTags: ReadonlySet<string> = new Set(['Map', 'Set', 'Date', 'ArrayBuffer']);
+const boxedTags: ReadonlySet<string> = new Set(['Number', 'String', 'Boolean']);
+
+/**
+ * A `Replacer` that returns the result of `toJSON`, or else the fields of an instance. It refuses an object whose content is not in its fields,
+ * such as a promise, which JSON would silently turn into `{}`.
+ */
+export function instanceToData(value: object): unknown {
+  if (isPlainObject(value) ? !hasEnumerableToJson(value) : isBuiltInData(value)) return value;
+  if (!hasToJson(value)) return toFieldsOrRefuse(value);
+  const json = value.toJSON('');
+  // `{ ...this }` also copies the methods that are arrow functions.
+  return typeof json === 'object' && json !== null && (json === value || isPlainObject(json)) ? toFields(json) : json;
+}
+
+/** Says whether an object has or inherits the method `toJSON`. */
+export function hasToJson(value: object): value is { toJSON(key: string): unknown } {
+  return 'toJSON' in value && typeof value.toJSON === 'function';
+}
+
+/** With a hidden `toJSON`, a plain object is data as it is, and must have one form wherever it stands. */
+function hasEnumerableToJson(value: object): boolean {
+  return hasToJson(value) && Object.prototype.propertyIsEnumerable.call(value, 'toJSON');
+}
+
+/** It goes by the tag, because the exact checks for other realms throw inside, which takes microseconds for each instance. */
+function isBuiltInData(value: object): boolean {
+  return ArrayBuffer.isView(value) || value instanceof Map || value instanceof Set || dataTags.has(tagOf(value));
+}
+
+function toFieldsOrRefuse(value: object): unknown {
+  const tag = tagOf(value);
+  if (boxedTags.has(tag)) return value.valueOf();
+  const isPending = typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value;
+  const isOpaque = tag === 'Error' || (tag !== 'Object' && Object.keys(value).length === 0);
+  return isPending || isOpaque ? notData : toFields(value);
+}
+
+function toFields(value: object): object {
+  return Object.fromEntries(
+    Object.entries(value).filter(([, field]) => typeof field !== 'function' && typeof field !== 'symbol'),
+  );
+}
+
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}

@@ -1,0 +1,64 @@
+/**
+ * An instance of a registered class travels in an envelope: `new Set(['scalebus.class', [name, data]])`. Every release can read, store and
+ * forward a set. No JSON can forge one, and no fast path reads one, so other values pay nothing for the search.
+ */
+import { isPlainObject } from '../../core/data.js';
+import type { Logger } from '../../core/logger.js';
+import { textToBytes } from '../../core/text.js';
+import { decodeInstance, encodeInstance, findClassOf } from './register-class.js';
+
+/** Hears the name of a received class that this process has not registered. */
+export type OnUnknownClass = (name: string) => void;
+
+const mark = 'scalebus.class';
+/** MessagePack for the start of a list of two, and the mark. */
+const markBytes = Uint8Array.of(0x92, 0xa0 + mark.length, ...textToBytes(mark));
+/** A peer chooses the names, so later ones are not logged. */
+const warnedNamesMax = 256;
+
+/** A `Replacer` that puts registered instances into envelopes, and converts the others. */
+export function wrapInstance(value: object): unknown {
+  const registered = findClassOf(value);
+  const data = encodeInstance(value);
+  return registered === undefined ? data : new Set([mark, [registered.name, data]]);
+}
+
+/** Says whether the items of a set, which begin at `start`, are those of an envelope. */
+export function isEnvelopeAt(bytes: Uint8Array, start: number): boolean {
+  for (let at = 0; at < markBytes.length; at += 1) if (bytes[start + at] !== markBytes[at]) return false;
+  return true;
+}
+
+/** Returns the instance for an envelope whose data is unwrapped already, and any other set as it is. Throws `invalid-value`. */
+export function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass): unknown {
+  if (set.size !== 2) return set;
+  const [first, content] = set;
+  if (first !== mark || !Array.isArray(content) || typeof content[0] !== 'string') return set;
+  return decodeInstance(content[0], content[1], onUnknown);
+}
+
+/** Replaces all envelopes in data that was just decoded or copied, which it changes. Throws `invalid-value`. */
+export function unwrapInstances(data: unknown, onUnknown?: OnUnknownClass): unknown {
+  const unwrap = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value;
+    if (Array.isArray(value)) return value.map(unwrap);
+    if (value instanceof Set) return unwrapSet(new Set(Array.from(value, unwrap)), onUnknown);
+    if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [unwrap(key), unwrap(item)]));
+    if (isPlainObject(value)) for (const key in value) Reflect.set(value, key, unwrap(Reflect.get(value, key)));
+    return value;
+  };
+  return unwrap(data);
+}
+
+/** Warns once for each name. */
+export function createUnknownClassWarning(logger: Logger): OnUnknownClass {
+  const warned = new Set<string>();
+  return (given) => {
+    const name = given.slice(0, 64);
+    if (warned.has(name) || warned.size >= warnedNamesMax) return;
+    warned.add(name);
+    const text =
+      'an instance of an unknown class is delivered and forwarded as plain data; call registerClass in this process too';
+    logger.warn(text, { class: name });
+  };
+}

@@ -1,0 +1,24 @@
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { errorText, withoutCode } from '../../core/errors.js';
+import { toEncodable } from './data-codec.js';
+import type { PlainData } from './plain-data-type.js';
+
+/**
+ * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right type on every node.
+ * It refuses what cannot be sent, and checks nothing else.
+ *
+ * @example
+ * const find = call({ input: plainData<string>(), output: plainData<Order>() });
+ */
+export function plainData<T>(): StandardSchemaV1<T, PlainData<T>>;
+export function plainData(): StandardSchemaV1 {
+  return { '~standard': { version: 1, vendor: 'scalebus', validate } };
+}
+
+function validate(value: unknown): StandardSchemaV1.Result<unknown> {
+  try {
+    return { value: toEncodable(value) };
+  } catch (error) {
+    return { issues: [{ message: withoutCode(errorText(error)) }] };
+  }
+}

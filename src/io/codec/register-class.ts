@@ -1,0 +1,105 @@
+import { isData, isPlainObject, notData } from '../../core/data.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { hasToJson, instanceToData } from '../../core/instances.js';
+import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../core/option-checks.js';
+import type { PlainData } from './plain-data-type.js';
+
+/** How the instances of a registered class are converted. */
+export interface ClassOptions<Instance, Data> {
+  /** Returns what is sent for an instance. It may contain other instances. @defaultValue the result of `toJSON`, or else the fields */
+  readonly encode?: (instance: Instance) => Data;
+  /**
+   * Creates an instance from received data, which nothing has validated. Required for a class with `encode`, `toJSON` or `#private` fields.
+   * @defaultValue an object with the prototype of the class and the received fields; the constructor does not run
+   */
+  readonly decode?: (data: Data) => Instance;
+}
+
+interface RegisteredClass {
+  readonly name: string;
+  readonly className: string;
+  encode(instance: object): unknown;
+  decode(data: unknown): unknown;
+}
+
+const byName = new Map<string, RegisteredClass>();
+const byPrototype = new WeakMap<object, RegisteredClass>();
+const optionNames = new Set(['encode', 'decode']);
+
+/**
+ * Lets the instances of a class arrive as instances, on all nodes of this process. `name` is sent and stored with them. A process that has not
+ * registered it gets plain data. A subclass needs its own registration. Throws `invalid-options`, or `in-use` if another class has the name.
+ *
+ * @example
+ * registerClass('Order', Order);
+ * registerClass('Decimal', Decimal, { decode: (text) => new Decimal(text) });
+ */
+export function registerClass<Instance extends object, Data = PlainData<Instance>>(
+  name: string,
+  type: { readonly name: string; readonly prototype: Instance },
+  options: ClassOptions<NoInfer<Instance>, Data> = {},
+): void {
+  if (typeof name !== 'string' || !/^[\w.-]{1,64}$/.test(name)) {
+    throw optionError('the name of a class', 'give 1 to 64 letters, digits, ".", "_" or "-"', name);
+  }
+  checkClass(name, type);
+  checkOptionNames(options, optionNames, 'registerClass');
+  const { prototype, name: className } = type;
+  const { encode = instanceToData, decode = (data: unknown) => withPrototype(data, prototype) } = options;
+  checkFunction('encode', encode);
+  checkFunction('decode', decode);
+  if (options.decode === undefined && (options.encode !== undefined || hasToJson(prototype))) {
+    throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
+  }
+  // A hot reload evaluates the same class again.
+  const owner = byName.get(name)?.className ?? className;
+  if (owner !== className) throw new ClusterError('in-use', `the name ${name} is registered for the class ${owner}`);
+  const registered: RegisteredClass = { name, className, encode, decode };
+  byName.set(name, registered);
+  byPrototype.set(prototype, registered);
+}
+
+function checkClass(name: string, type: unknown): void {
+  const prototype: unknown = typeof type === 'function' ? type.prototype : undefined;
+  if (typeof prototype !== 'object') throw optionError(`class ${name}`, 'give a class', type);
+  // The fast paths take such instances for their built-in class, and would ignore the registration.
+  const sample: unknown = Object.create(prototype);
+  if ([Array, Map, Set].some((builtIn) => sample instanceof builtIn) || isData(sample, 0)) {
+    const text = `class ${name} cannot be registered: arrays, maps, sets, dates and bytes always travel as the built-in type`;
+    throw new ClusterError('invalid-options', text);
+  }
+}
+
+function withPrototype(data: unknown, prototype: object): unknown {
+  if (typeof data !== 'object' || data === null || !isPlainObject(data)) {
+    throw new TypeError(`expected an object with its fields, but got ${describeGiven(data)}`);
+  }
+  return Object.setPrototypeOf(data, prototype);
+}
+
+/** The registration of the class of a value. */
+export function findClassOf(value: unknown): RegisteredClass | undefined {
+  return typeof value === 'object' && value !== null ? byPrototype.get(Object.getPrototypeOf(value)) : undefined;
+}
+
+/** A `Replacer` for what a process gets that has registered no class. */
+export function encodeInstance(value: object): unknown {
+  const registered = findClassOf(value);
+  if (registered === undefined) return instanceToData(value);
+  const data = registered.encode(value);
+  return data === value ? notData : data;
+}
+
+/** Returns `data` itself if the class is not registered. Throws `invalid-value`. */
+export function decodeInstance(name: string, data: unknown, onUnknown?: (name: string) => void): unknown {
+  const registered = byName.get(name);
+  if (registered === undefined) {
+    onUnknown?.(name);
+    return data;
+  }
+  try {
+    return registered.decode(data);
+  } catch (cause) {
+    throw new ClusterError('invalid-value', `an instance of ${name} cannot be decoded: ${errorText(cause)}`, { cause });
+  }
+}

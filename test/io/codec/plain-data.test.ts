@@ -1,0 +1,80 @@
+/** The compiler runs a part of these tests. */
+import assert from 'node:assert/strict';
+import {
+  cacheCalls,
+  call,
+  defineEvent,
+  defineJob,
+  defineService,
+  type PlainData,
+  plainData,
+} from '../../../src/index.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { Order, plainOrder } from '../../database-rows.js';
+
+type Json = string | number | null | Json[] | { [key: string]: Json };
+
+const schema = plainData<Order>();
+const orders = defineService('orders', {
+  version: '1.0.0',
+  methods: { save: call({ input: schema, output: schema }) },
+});
+const placed = defineEvent('/placed', schema);
+const ship = defineJob('ship', { input: schema, output: schema });
+
+describe('plainData', () => {
+  for (const name of ['server', 'caller']) {
+    it(`gives the values of its type to the ${name}`, async () => {
+      const cluster = new SimCluster(1, ['server', 'caller']);
+      const server = await cluster.settle(cluster.start('server', { data: 'data', registry: true }));
+      const node = name === 'server' ? server : await cluster.settle(cluster.start(name));
+      const got: (typeof plainOrder | undefined)[] = [];
+      const take = (order: typeof plainOrder): Order => {
+        got.push(order);
+        return new Order();
+      };
+      server.rpc.register(orders, { save: take });
+      placed.subscribe(server.bus, ({ value }) => take(value));
+      await cluster.settle(server.jobs.define(ship, {}, ({ input }) => take(input)));
+      await cluster.pass(500);
+
+      const save = () => cluster.settle(node.rpc.client(orders).save(new Order(), { idempotencyKey: 'k' }));
+      const saved = await save();
+      // @ts-expect-error Methods do not arrive.
+      assert.equal(saved.isFree, undefined);
+      got.push(saved, await save());
+      placed.publish(node.bus, {}, new Order());
+      await cluster.settle(node.jobs.start(ship, { id: 'a', input: new Order() }));
+      got.push((await cluster.settle(node.jobs.wait(ship, 'a'))).result);
+      assert.deepEqual(
+        got,
+        Array.from({ length: 6 }, () => plainOrder),
+      );
+    });
+  }
+
+  it('keeps data and its type, and refuses what cannot be sent', () => {
+    interface Tree {
+      readonly children: readonly Tree[];
+      readonly pair: [string, bigint];
+      readonly column: Json;
+      readonly other?: unknown;
+      readonly times: ReadonlyMap<string, Date | null>;
+    }
+    const tree: PlainData<Tree> = { children: [], pair: ['a', 1n], column: { a: [1] }, other: 1, times: new Map() };
+    const { validate } = plainData<Tree>()['~standard'];
+    assert.deepEqual(validate(tree satisfies Tree), { value: tree });
+    assert.match(JSON.stringify(validate({ late: Promise.resolve() })), /issues.*late: an instance of Promise/);
+  });
+});
+
+describe('a cached call with an instance', () => {
+  it('gives a handler of the same node only what the key has', async () => {
+    const cluster = new SimCluster(1, ['one']);
+    const cache = cacheCalls({ methods: ['rows/has'], ttlMs: 1000 });
+    const { rpc } = await cluster.settle(cluster.start('one', { rpc: { clientInterceptors: [cache] } }));
+    const rows = defineService('rows', { version: '1.0.0', methods: { has: call<object, boolean>() } });
+    rpc.register(rows, { has: (input) => 'hidden' in input });
+    assert.equal(await cluster.settle(rpc.client(rows).has({ hidden: 1, toJSON: () => ({}) })), false);
+  });
+});

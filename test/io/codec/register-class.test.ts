@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict';
+import { runInNewContext } from 'node:vm';
+import fc from 'fast-check';
+import { must } from '../../../src/core/assert.js';
+import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { finishNow } from '../../../src/core/time/slices.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
+import { registerClass } from '../../../src/io/codec/register-class.js';
+import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
+import { ValueSnapshot } from '../../../src/io/codec/value-snapshot.js';
+import { Invoice, Order, plainOrder, Price } from '../../database-rows.js';
+
+const codec = createMsgpackCodec();
+const carry = (value: unknown): unknown => codec.decode(codec.encode(value));
+const envelope = (name: string, data: unknown): unknown => new Set(['scalebus.class', [name, data]]);
+
+class Row {
+  content: unknown;
+
+  constructor(content?: unknown) {
+    this.content = content;
+  }
+}
+
+class Box extends Row {}
+registerClass('Box', Box);
+
+describe('instances of classes that are not registered', () => {
+  it('arrive as JSON would deliver them', () => {
+    const { value } = fc.letrec((tie) => ({
+      value: fc.oneof(
+        { maxDepth: 5 },
+        fc.oneof(fc.string(), fc.integer(), fc.constant(null), fc.integer().map(Object), fc.constant(new URL('a:b'))),
+        fc.array(tie('value'), { maxLength: 3 }),
+        tie('value').map((inner) => Object.assign(new Row(inner), { run: carry, tag: Symbol('s') })),
+        tie('value').map((inner) => ({ secret: 1, toJSON: () => ({ inner, run: carry }) })),
+      ),
+    }));
+    fc.assert(fc.property(value, (one) => assert.deepEqual(carry(one), JSON.parse(JSON.stringify(one)))));
+  });
+
+  it('may come from another realm, and return themselves from toJSON', () => {
+    const row: unknown = runInNewContext('new (class { at = new Date(5); toJSON() { return this; } })()');
+    assert.deepEqual(carry(row), { at: new Date(5) });
+  });
+
+  it('are refused with the reason', () => {
+    const circle = new Row();
+    circle.content = [circle, circle];
+    class Endless {
+      toJSON(): Endless {
+        return new Endless();
+      }
+    }
+    assert.throws(() => carry(circle), /content\[0\]: it contains itself/);
+    assert.throws(() => carry(new Endless()), /nested deeper/);
+    assert.throws(() => carry(new Box(new Row(Promise.resolve()))), /content\.content: an instance of Promise/);
+    assert.throws(() => carry(Object.assign(new Error('x'), { code: 1 })), /an instance of Error/);
+    assert.throws(() => carry({ toJSON: () => assert.fail('not loaded') }), {
+      code: 'invalid-value',
+      message: /not loaded/,
+    });
+  });
+});
+
+describe('registerClass', () => {
+  it('restores instances at any place, by every writer and reader', () => {
+    const { value } = fc.letrec((tie) => ({
+      value: fc.oneof(
+        { maxDepth: 4 },
+        fc.constantFrom<unknown>(1, 'scalebus.class', undefined, new Price('2.5'), new Invoice()),
+        fc.array(tie('value'), { maxLength: 3 }),
+        tie('value').map((inner) => ({ id: 1, inner })),
+        tie('value').map((inner) => new Box(inner)),
+        tie('value').map((inner) => new Set([0, inner])),
+        tie('value').map((inner) => new Map([[inner, inner]])),
+      ),
+    }));
+    const [encoder, decoder] = [codec.createEncoder(new Set(codec.capabilities)), codec.createDecoder()];
+    const check = (one: unknown): void => {
+      const forms = [codec.encode(one), encoder.encode(one), must(finishNow(packPlainInSlices(one)), 'bytes').bytes];
+      while (decoder.definitionCount < encoder.definitionCount) {
+        assert.ok(decoder.define(encoder.definition(decoder.definitionCount)));
+      }
+      for (const bytes of forms) {
+        assert.deepEqual(decoder.decode(bytes, 0, bytes.length), one);
+        assert.deepEqual(finishNow(must(decoder.decodeInSlices?.(bytes), 'work')), one);
+      }
+    };
+    fc.assert(fc.property(value, check));
+  });
+
+  it('writes only what earlier releases can store and forward, in any form', () => {
+    const forwarded = { price: envelope('Price', '2.5') };
+    assert.deepEqual(codec.encode({ price: new Price('2.5') }), codec.encode(forwarded));
+    const [encoder, decoder] = [codec.createEncoder(new Set(codec.capabilities)), codec.createDecoder()];
+    for (let round = 0; round < 8; round += 1) {
+      const bytes = encoder.encode(forwarded);
+      while (decoder.definitionCount < encoder.definitionCount) {
+        assert.ok(decoder.define(encoder.definition(decoder.definitionCount)));
+      }
+      assert.deepEqual(decoder.decode(bytes, 0, bytes.length), { price: new Price('2.5') });
+    }
+  });
+
+  it('encodes no depth that a receiver refuses', () => {
+    const nest = (levels: number): unknown => (levels === 0 ? 1 : new Box(nest(levels - 1)));
+    assert.deepEqual(carry(nest(16)), nest(16));
+    assert.throws(() => codec.encode([nest(16)]), /nested too deeply/);
+  });
+
+  it('delivers the data of an unknown class, and warns once', () => {
+    const lines: unknown[] = [];
+    const warning = createMsgpackCodec(
+      {},
+      { ...silentLogger, warn: (_text, fields?: LogFields) => lines.push(fields) },
+    );
+    const bytes = codec.encode([envelope('Unknown', 'a'), envelope('Unknown', { price: new Price('1') })]);
+    assert.deepEqual(warning.decode(bytes), ['a', { price: new Price('1') }]);
+    assert.deepEqual(lines, [{ class: 'Unknown' }]);
+  });
+
+  it('refuses data that does not fit the class', () => {
+    for (const name of ['Price', 'Invoice']) {
+      assert.throws(() => carry(envelope(name, 'much')), { code: 'invalid-value', message: /cannot be decoded/ });
+    }
+  });
+
+  it('counts neither for subclasses nor for other programs', () => {
+    class Crate extends Box {}
+    assert.deepEqual(carry(new Crate(1)), { content: 1 });
+    const foreign = createPlainMsgpackCodec();
+    assert.deepEqual(foreign.decode(foreign.encode(new Box(new Order()))), { content: plainOrder });
+  });
+
+  it('lets a heavy value with instances be encoded again, because they may have changed', () => {
+    const value = [new Price('1')];
+    assert.equal(finishNow(ValueSnapshot.take(value)).matches(value), false);
+  });
+
+  it('takes a reloaded class, and refuses what cannot work', () => {
+    const load = (): typeof Row => class Reloaded extends Row {};
+    const [Old, New] = [load(), load()];
+    for (const type of [Old, New]) registerClass('Reloaded', type);
+    assert.ok(carry(new Old()) instanceof New);
+    assert.throws(() => registerClass('Box', Row), { code: 'in-use' });
+    assert.throws(() => registerClass('', Row), { code: 'invalid-options' });
+    assert.throws(() => registerClass('URL', URL), /needs the option decode/);
+    for (const type of [Object, Map, Buffer, class extends Date {}, class extends Array {}]) {
+      assert.throws(() => registerClass<object>('BuiltIn', type), /cannot be registered/);
+    }
+  });
+});
