@@ -1,11 +1,11 @@
 /** Rows with the real values of database clients. Registrations last for the process, so no test registers `Order` or a class in it. */
 import { Decimal128, ObjectId, UUID } from 'bson';
 import { Decimal } from 'decimal.js';
-import pg from 'pg';
+import { types } from 'pg';
 import { registerClass } from '../src/io/codec/register-class.js';
 
 const hex = '65a1b2c3d4e5f60718293a4b';
-const { builtins, getTypeParser } = pg.types;
+const { builtins, getTypeParser } = types;
 
 export class Order {
   readonly id = new ObjectId(hex);

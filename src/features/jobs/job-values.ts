@@ -40,12 +40,13 @@ export function resultToJobValue(result: unknown, hasSchema: boolean): JobValue 
   if (hasSchema && findDataFault(result, encodeInstance) === undefined) return toJobValue('the result', result);
   // Strings pass JSON as indexes too, so that none can be taken for the index of an instance.
   const kept: unknown[] = [];
-  const text: string | undefined = JSON.stringify(result, function keep(this: object, key, json: unknown) {
+  const text: unknown = JSON.stringify(result, function keep(this: object, key, json: unknown) {
     const given: unknown = Reflect.get(this, key);
     if (findClassOf(given) !== undefined) return String(kept.push(given));
-    return typeof json === 'string' || json instanceof String ? String(kept.push(String(json))) : json;
+    const isString = Object.prototype.toString.call(json) === '[object String]';
+    return isString ? String(kept.push(String(json))) : json;
   });
-  if (text === undefined) return { json: undefined };
+  if (typeof text !== 'string') return { json: undefined };
   if (kept.every((one) => typeof one === 'string')) return { json: parseWithin('the result', JSON.stringify(result)) };
   const restore = (_key: string, json: unknown): unknown => (typeof json === 'string' ? kept[Number(json) - 1] : json);
   return toJobValue('the result', JSON.parse(text, restore));

@@ -3,7 +3,7 @@ import { findJsonFault } from '../../core/json-data.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
-import { dataError, malformed } from './data-codec.js';
+import { dataError, malformed, toEncodable } from './data-codec.js';
 import { toJsonBytesInSlices } from './json-writer.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
@@ -11,9 +11,11 @@ export const jsonCodec: Codec = {
   name: 'application/json',
   encode(value: unknown): Uint8Array {
     try {
-      const fault = findJsonFault(value);
+      if (findJsonFault(value) === undefined) return textToBytes(JSON.stringify(value));
+      const data = toEncodable(value);
+      const fault = findJsonFault(data);
       if (fault !== undefined) throw dataError(fault);
-      return textToBytes(JSON.stringify(value));
+      return textToBytes(JSON.stringify(data));
     } catch (error) {
       // A getter of the value threw.
       throw ClusterError.from(error, 'invalid-value');

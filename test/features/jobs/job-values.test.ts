@@ -25,8 +25,9 @@ describe('the values of jobs', () => {
 
   it('are limited in both forms', () => {
     const prices = Array.from({ length: 3000 }, () => new Price('1'));
-    for (const input of [Buffer.alloc(13_000), prices])
+    for (const input of [Buffer.alloc(13_000), prices]) {
       assert.throws(() => toJobValue('it', input), { code: 'too-large' });
+    }
   });
 
   it('are listed as JSON if their class refuses them, while the status reports that', () => {

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { must } from '../../../src/core/assert.js';
 import { type LogFields, silentLogger } from '../../../src/core/logger.js';
 import { finishNow } from '../../../src/core/time/slices.js';
+import { jsonCodec } from '../../../src/io/codec/json-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 import { registerClass } from '../../../src/io/codec/register-class.js';
@@ -127,9 +128,10 @@ describe('registerClass', () => {
     }
   });
 
-  it('counts neither for subclasses nor for other programs', () => {
+  it('counts neither for subclasses nor for other codecs', () => {
     class Crate extends Box {}
     assert.deepEqual(carry(new Crate(1)), { content: 1 });
+    assert.deepEqual(jsonCodec.decode(jsonCodec.encode(new Box(new Order().id))), { content: plainOrder.id });
     const foreign = createPlainMsgpackCodec();
     assert.deepEqual(foreign.decode(foreign.encode(new Box(new Order()))), { content: plainOrder });
   });
