@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { errorText, withoutCode } from '../../core/errors.js';
-import { toEncodable } from './data-codec.js';
-import type { PlainData } from './plain-data-type.js';
+import { toEncodable } from '../../io/codec/data-codec.js';
+import type { PlainData } from '../../io/codec/plain-data-type.js';
 
 /**
  * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right type on every node.
