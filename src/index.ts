@@ -98,6 +98,7 @@ export type {
   AlarmDelivery,
   AlarmPage,
   AlarmQuery,
+  AlarmReading,
   AlarmRequest,
   Alarms,
   AlarmSeverity,

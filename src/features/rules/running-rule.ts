@@ -307,6 +307,7 @@ export class RunningRule {
       ...this.#toParts(cluster),
       joins,
       ...finders,
+      findModel: this.#host().findModel,
       holdsTaken,
       // A rule that is not strict goes on without the registry.
       hasBacklog: () => this.#sink !== undefined && (this.#sink.hasBacklog ?? (strict && this.rule.from.length > 0)),

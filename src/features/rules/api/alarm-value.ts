@@ -1,6 +1,48 @@
 import { base64ToBytes } from '../../../core/base64.js';
 import { readField } from '../../../core/errors.js';
+import { toJson } from '../../../core/plain-json.js';
 import { bytesToText } from '../../../core/text.js';
+import { valueAt } from '../../../expression/value-at.js';
+import type { Alarm } from './rule-state.js';
+
+/** The fields of an alarm that say what is wrong. */
+export type AlarmCause = Pick<Alarm, 'reason' | 'readings' | 'value'> & Partial<Pick<Alarm, 'active'>>;
+
+/** The reason of an alarm, with the newer value that its end or a new severity has brought. */
+export function findReasonText(alarm: AlarmCause): string | undefined {
+  const { reason, active = true } = alarm;
+  if (reason === undefined) return undefined;
+  const now = findNewerText(alarm, reason);
+  if (active && now === undefined) return reason;
+  const past = reason.replaceAll(/("(?:\\.|[^"\\])*")| is /g, (_all, quoted?: string) => quoted ?? ' was ');
+  return now === undefined ? past : `${past}, now ${now}`;
+}
+
+function findNewerText({ value, readings = [] }: AlarmCause, reason: string): string | undefined {
+  const state = findStateText(value);
+  if (state !== undefined) return reason.startsWith(state) ? undefined : state;
+  const changed = readings.flatMap(({ name, property, unit, value: before }) => {
+    const now = property && valueAt(readField(value, 'properties'), property.replaceAll(/\\(.)/g, '$1'));
+    if (now === before || (typeof now !== 'number' && typeof now !== 'boolean')) return [];
+    return (readings.length > 1 ? `${name} ` : '') + readingToText(now, unit);
+  });
+  return changed.length === 0 ? undefined : changed.join(', ');
+}
+
+/** False if the value of an alarm is only the event that its reason comes from. What `select` has chosen is still worth showing. */
+export function addsToReason({ reason, readings = [], value }: AlarmCause): boolean {
+  if (reason === undefined) return true;
+  if (value === null || readings.some((one) => one.value === value)) return false;
+  return readField(value, 'properties') === undefined && findStateText(value) === undefined;
+}
+
+/** A value for people, such as `1,864 ppm`. It is the same on each node, whatever its locale is. */
+export function readingToText(value: unknown, unit?: string): string {
+  if (typeof value !== 'number') return toJson(value);
+  const rounded = Math.abs(value) < 1e6 ? Number(value.toPrecision(7)) : Math.round(value);
+  const text = String(rounded).replace(/\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ','));
+  return unit === undefined ? text : `${text} ${unit}`;
+}
 
 /** The value of an alarm in words, if its JSON is hard to read: the state of a device, or a payload that is a text. */
 export function findValueText(value: unknown): string | undefined {
@@ -8,7 +50,7 @@ export function findValueText(value: unknown): string | undefined {
 }
 
 /** The other fields of an event of `/device-state` are of no use to the reader. */
-function findStateText(value: unknown): string | undefined {
+export function findStateText(value: unknown): string | undefined {
   const [device, state, sinceMs, reason] = ['device', 'state', 'sinceMs', 'reason'].map((name) =>
     readField(value, name),
   );

@@ -50,6 +50,10 @@ export interface Alarm {
   readonly raisedMs: number;
   /** The time of the change. For a backlog in a rule with `time`, that is the time of the device. */
   readonly atMs: number;
+  /** Why it was raised, for people: `CO2 is 1,864 ppm, above 1,000 for 15 min`. It is missing if the condition has read nothing that can be shown. */
+  readonly reason?: string;
+  /** The values that `reason` names. */
+  readonly readings?: readonly AlarmReading[];
   /** What `select` gave, or else the value of the event. */
   readonly value: unknown;
   /** The device that the value names, or else that the key belongs to alone, as `product/id`. */
@@ -67,6 +71,19 @@ export interface Alarm {
   readonly note?: string;
   /** Who was told of it. Only the HTTP API and the command line list it, and only for an alarm that has a message. */
   readonly deliveries?: readonly AlarmDelivery[];
+}
+
+/** A value that the condition of an alarm has read at the raise. */
+export interface AlarmReading {
+  /** The title of its property, or else its name in the condition. */
+  readonly name: string;
+  /** The path of its property, as the history writes it. */
+  readonly property?: string;
+  readonly value: unknown;
+  /** The unit in the model of the product, as people write it. */
+  readonly unit?: string;
+  /** The number that it was above or below. */
+  readonly limit?: number;
 }
 
 /** What became of the newest message about an alarm, at one receiver or in one step `notify`. */

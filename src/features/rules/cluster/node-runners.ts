@@ -23,6 +23,7 @@ import { toClusterName } from '../../../core/tenant-names.js';
 import { logRuleFailure } from '../../devices/api/device-facts.js';
 import { findRemovals } from '../../devices/api/find-removals.js';
 import { historyNotesOf } from '../../devices/api/history-notes.js';
+import { productsOf } from '../../devices/api/node-products.js';
 import { shared } from '../../shared/feature.js';
 import { toTenantDeps } from './tenant-rules.js';
 import { receiversOf } from '../receivers/node-receivers.js';
@@ -47,6 +48,7 @@ interface NodeRunners {
       | 'readReports'
       | 'devices'
       | 'notes'
+      | 'findModel'
       | 'logAtDevice'
       | 'concerns'
       | 'heapLimitBytes'
@@ -92,6 +94,7 @@ export async function startRunner(
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
       notes: historyNotesOf(node),
+      findModel: (product: string) => productsOf(node).find(product)?.model,
       logAtDevice: (device: string, text: string) =>
         void outsideCalls(() => logRuleFailure(node, device, text)).catch((error: unknown) =>
           parts.logger.debug('the failure of a rule was not logged at its device', { device, error }),

@@ -1,13 +1,13 @@
 import pc from 'picocolors';
 import { timeToText } from '../../../core/date-text.js';
 import { toJson } from '../../../core/plain-json.js';
-import { findValueText } from '../api/alarm-value.js';
+import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
 import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.js';
 import { escapeControls } from '../../../core/log-text.js';
 
 /** An alarm for a person. */
 export function alarmToLine(alarm: Alarm, displayName?: string): string {
-  const { rule, key, severity, active, seen, by, raisedMs, value, escalation, muted } = alarm;
+  const { rule, key, severity, active, seen, by, raisedMs, escalation, muted } = alarm;
   const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
   const who = by === undefined ? '' : ` by ${escapeControls(by)}`;
   const since = `since ${timeToText(raisedMs)}`;
@@ -17,9 +17,13 @@ export function alarmToLine(alarm: Alarm, displayName?: string): string {
   ];
   const subject = displayName === undefined ? key : `${key} "${displayName}"`;
   const head = [`${pc.cyan(rule)} ${escapeControls(subject)}`, severity, state + who];
-  const shown = escapeControls((findValueText(value) ?? toJson(value)).slice(0, 200));
-  const line = [...head, ...notes.filter(Boolean), since, shown].join('  ');
+  const line = [...head, ...notes.filter(Boolean), since, toCause(alarm)].join('  ');
   return [line, ...(alarm.deliveries ?? []).map((one) => `  ${deliveryToText(one)}`)].join('\n');
+}
+
+function toCause(alarm: Alarm): string {
+  const value = addsToReason(alarm) && (findValueText(alarm.value) ?? toJson(alarm.value)).slice(0, 200);
+  return escapeControls([findReasonText(alarm), value].filter(Boolean).join('  '));
 }
 
 function deliveryToText({ receiver, step, state, change, sentMs, failures, error }: AlarmDelivery): string {

@@ -76,8 +76,8 @@ function versionToLines(name: string, { counters, lastError, hint }: PastVersion
 }
 
 function alarmToLine(alarm: PastAlarm): string {
-  const { difference, key, stored } = alarm;
-  const line = `${escapeControls(key)}  ${spanToText(alarm)}`;
+  const { difference, key, stored, reason } = alarm;
+  const line = escapeControls([key, spanToText(alarm), reason].filter(Boolean).join('  '));
   if (stored !== undefined) return `~ ${line}  (stored: ${spanToText(stored)})`;
   return difference === 'added' ? pc.green(`+ ${line}`) : pc.red(`- ${line}`);
 }

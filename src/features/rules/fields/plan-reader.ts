@@ -93,7 +93,7 @@ export class PlanReader {
     const nextAt = this.#readAt();
     ifGiven(find('total'), ({ node }) => this.#meaning.push(textOf(findChild(node, 'byLabel'))));
     const window = ifGiven(find('window'), (field) => this.#readWindow(field));
-    const alarm = ifGiven(find('alarm'), (field) => readAlarm(field, this.#findReadings(), this.#whereText));
+    const alarm = ifGiven(find('alarm'), (field) => this.#readAlarm(field));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
@@ -151,6 +151,11 @@ export class PlanReader {
   #findReadings(): readonly string[] {
     const named = [...this.#joins.filter(({ kind }) => kind === 'latest'), ...this.#aggregates];
     return ['value', 'previous', 'latest', ...named.map(({ name }) => name)];
+  }
+
+  #readAlarm(field: FileField): RulePlan['alarm'] {
+    const sources = { roots: this.#findReadings(), aggregates: this.#aggregates, total: this.#find('total')?.node };
+    return readAlarm(field, sources, this.#whereText);
   }
 
   #planWhere(

@@ -10,6 +10,7 @@ import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';
 import { alarmFields } from '../options.js';
+import { type AlarmSources, createExplain } from './alarm-reason.js';
 import type { FileField } from './file-field.js';
 import { findChild, textOf } from './yaml-nodes.js';
 
@@ -17,8 +18,8 @@ import { findChild, textOf } from './yaml-nodes.js';
 const notices = ['offline', 'registered', 'command-result'];
 const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 
-/** Reads `alarm`. `roots` are the names that hold readings, and `where` is the text of that field. */
-export function readAlarm(field: FileField, roots: readonly string[], where: string): AlarmPlan {
+/** Reads `alarm`. `where` is the text of that field. */
+export function readAlarm(field: FileField, sources: AlarmSources, where: string): AlarmPlan {
   const fields = field.open(alarmFields);
   const { raise, clear, for: forMs, clearFor, times, within, silent, repeat, severity, ifMissing } = fields.all();
   if (silent === undefined) fields.require(['raise']);
@@ -39,7 +40,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     text: string,
     whole: RuleValue<boolean> | undefined,
     mode = unknownIf,
-  ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, roots, mode));
+  ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, sources.roots, mode));
   const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, whole, 'failing');
     return condition && ((message) => findResult(condition, message));
@@ -52,6 +53,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     return holds === undefined ? [] : [{ name, holds }];
   });
   const usesAbsence = ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
+  const counted = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
@@ -65,7 +67,8 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
       (where !== '' && readsAbsence(expressions.parse(where), true)),
     forMs,
     clearForMs: clearFor,
-    times: times === undefined || within === undefined ? undefined : { count: times, withinMs: within },
+    times: counted,
+    explain: createExplain({ ...sources, raise: raiseText, times: counted, patterns, expressions }),
     silentMs: silent,
     isSignOfLife: (topic) => !ofNodes.some((end) => topic.endsWith(end) && noticeTopic.test(topic)),
     repeatMs: repeat,

@@ -298,18 +298,27 @@ export class AlarmMachine {
     const atMs = nextMs(state, this.#toEventMs(state, nowMs));
     const severity = this.#attempt(this.#plan.severity, message) ?? 'warning';
     const id = `${rule}/${key}/${atMs}`;
+    const why = this.#explain(state, message);
     state.holdsMs = undefined;
     state.waitMs = undefined;
     state.isQuiet = false;
     state.toldMs = nowMs;
     state.unseenMs = this.#plan.escalateMs.length > 0 ? nowMs : undefined;
-    state.alarm = this.#withValue(
-      { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs },
+    state.alarm = this.#withEvent(
+      { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, ...why },
       message,
     );
     const muted = this.#effects.findMute?.(state, presentMs);
     if (muted !== undefined) state.alarm = { ...state.alarm, muted, unannounced: true };
     return toOutput(state.alarm, message);
+  }
+
+  #explain(state: KeyState, message: RuleMessage): ReturnType<AlarmPlan['explain']> | undefined {
+    const { forMs, silentMs, explain } = this.#plan;
+    const wait = forMs ?? silentMs;
+    const waitMs = typeof wait === 'function' ? state.waitMs : wait;
+    const { findModel } = this.#effects;
+    return this.#attempt(() => explain({ rule: this.#rule.name, message, waitMs, findModel }), message);
   }
 
   #clear(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
@@ -326,8 +335,16 @@ export class AlarmMachine {
     return message;
   }
 
+  /** An alarm of a shared key can pass to another device. Its reason would then blame that one, and show its accounts a foreign reading. */
+  #withValue(before: Alarm, message: RuleMessage): Alarm {
+    const alarm = this.#withEvent(before, message);
+    if (alarm.tenant === before.tenant && (before.device ?? alarm.device) === alarm.device) return alarm;
+    const { reason: _reason, readings: _readings, ...bare } = alarm;
+    return bare;
+  }
+
   /** The key and the value have the names that the tenant of the event uses, so the alarm says which tenant that is. */
-  #withValue({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
+  #withEvent({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
     if (tenant !== undefined) return this.#withDevice({ ...alarm, value, tenant }, undefined);
     // A window may also hold the events of other devices than that of its last event.

@@ -1,7 +1,7 @@
 import type { RuleMessage } from '../api.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { KeyState } from './key-state.js';
-import type { RulePlan } from './rule-plan.js';
+import type { Raise, RulePlan } from './rule-plan.js';
 
 /** A message for the actions of a rule with state. */
 export interface KeyOutput extends RuleMessage {
@@ -36,6 +36,8 @@ export interface RuleEffects {
   mayHold(): boolean;
   /** See `Alarm.device`. Without `cause`, the key alone must tell the device. */
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
+  /** Without it the reason of an alarm has no titles and units. */
+  readonly findModel?: Raise['findModel'];
   /** Without it no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }

@@ -1,4 +1,5 @@
-import type { AlarmSeverity } from '../api/rule-state.js';
+import type { ThingModel } from '../../devices/api/product.js';
+import type { Alarm, AlarmSeverity } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { Aggregate } from './aggregates.js';
 import type { WindowCalendar } from './window-calendar.js';
@@ -70,6 +71,16 @@ export interface TotalPlan {
 /** Milliseconds, for all keys or for that of an event. */
 export type AlarmWait = number | RuleValue<number>;
 
+/** What is known when an alarm is raised. */
+export interface Raise {
+  readonly rule: string;
+  readonly message: RuleMessage;
+  /** The length of `for` or `silent`. */
+  readonly waitMs: number | undefined;
+  /** Takes the name of a product in the cluster. */
+  readonly findModel: ((product: string) => ThingModel | undefined) | undefined;
+}
+
 /** When an alarm is raised and cleared. It has either `raise` or `silentMs`. */
 export interface AlarmPlan {
   /** Both give `undefined` if the event does not tell. */
@@ -96,6 +107,8 @@ export interface AlarmPlan {
   readonly repeatMs: number | undefined;
   /** The time from the raise to each escalation, ascending. */
   readonly escalateMs: readonly number[];
+  /** Says why an alarm is raised. */
+  readonly explain: (raise: Raise) => Pick<Alarm, 'reason' | 'readings'>;
   /** The `present` severity does not fall while its condition is unknown. */
   readonly severity: (message: RuleMessage, present?: AlarmSeverity) => AlarmSeverity;
 }

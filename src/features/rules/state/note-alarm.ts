@@ -13,7 +13,7 @@ export function noteAlarm(
   alarm: Alarm,
   cause: RuleMessage | undefined,
 ): void {
-  const { rule, key, severity, raisedMs, atMs, by, note, escalation } = alarm;
+  const { rule, key, severity, raisedMs, atMs, by, note, escalation, reason } = alarm;
   // The raise of an alarm in a mute is recorded already when the end of the mute announces it.
   const change = alarm.change === 'raised' && atMs > raisedMs ? 'unmuted' : alarm.change;
   // A reminder changes nothing.
@@ -24,7 +24,18 @@ export function noteAlarm(
   const product = toClusterName(findTenant(rule), device?.product ?? '');
   if (!notes.isRecorded(product)) return;
   const muted = alarm.muted?.id;
-  const value = withoutUndefined({ key, change, severity, raisedMs, by, note, escalation, muted, value: alarm.value });
+  const value = withoutUndefined({
+    key,
+    change,
+    severity,
+    raisedMs,
+    by,
+    note,
+    escalation,
+    muted,
+    reason,
+    value: alarm.value,
+  });
   const id = `${alarm.id}/${change}/${atMs}`;
   const kept = notes.add({
     kind: 'alarm',

@@ -7,6 +7,7 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
+import type { FindModel } from '../check/model-check.js';
 import type { FactsLease } from '../facts/device-cache.js';
 import type { MuteTable } from '../mutes/mute-table.js';
 import type { QueueHost } from '../receivers/stored-queue.js';
@@ -33,6 +34,8 @@ export interface RuleHost {
   readonly readReports?: (device: string) => Promise<readonly PresentEvent[]>;
   /** Only rules with a total need it. */
   readonly devices?: DeviceFeed;
+  /** Gives the reasons of alarms their titles and units. It takes the name in the cluster. */
+  readonly findModel?: FindModel | undefined;
   /** Without it no history learns of alarms. */
   readonly notes?: HistoryNotes;
   /** Writes into the log of a device, which is given by its name in the cluster. */

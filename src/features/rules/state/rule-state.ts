@@ -34,7 +34,7 @@ import { remedies } from './state-capacity.js';
 export interface RuleStateDeps
   extends
     KeyStoreDeps,
-    Pick<RuleEffects, 'findMute' | 'findDevice'>,
+    Pick<RuleEffects, 'findMute' | 'findDevice' | 'findModel'>,
     Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
@@ -100,6 +100,7 @@ export class RuleState {
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
       findMute: deps.findMute,
       findDevice: deps.findDevice,
+      findModel: deps.findModel,
     };
     const wake = (): void => NodeTurn.of(deps.clock).due.begin(this.#wakeSome);
     this.time = new RuleTime(

@@ -20,7 +20,7 @@ export class PastAlarms {
 
   /** Takes each change of an alarm. */
   take(alarm: Alarm): void {
-    const { key, change, raisedMs, severity, atMs } = alarm;
+    const { key, change, raisedMs, severity, atMs, reason } = alarm;
     const own = this.byKey.get(key) ?? [];
     const last = own.at(-1);
     if (change === 'raised') {
@@ -28,9 +28,9 @@ export class PastAlarms {
       const device = findTenant(alarm.rule) === undefined ? name : toOwnName(name);
       const bytes = toLiveBytes(alarm.value, valueBytesMax, true);
       const value = bytes > valueBytesMax ? null : alarm.value;
-      own.push({ key, ...(device.includes('/') && { device }), raisedMs, severity, value });
+      own.push({ key, ...(device.includes('/') && { device }), raisedMs, severity, ...(reason && { reason }), value });
       this.byKey.set(key, own);
-      this.bytes += 200 + (value === null ? 0 : bytes);
+      this.bytes += 200 + 2 * (reason?.length ?? 0) + (value === null ? 0 : bytes);
     } else if (last !== undefined && change === 'cleared') own[own.length - 1] = { ...last, clearedMs: atMs };
     else if (last !== undefined && alarmSeverities.indexOf(severity) < alarmSeverities.indexOf(last.severity)) {
       own[own.length - 1] = { ...last, severity };
@@ -66,7 +66,7 @@ function* pairAlarms(edited: readonly Raised[], stored: readonly Raised[]): Gene
       yield { ...other, difference: 'removed' };
       right += 1;
     } else if (own !== undefined && other !== undefined) {
-      const { key: _key, device: _device, value: _value, ...span } = other;
+      const { key: _key, device: _device, value: _value, reason: _reason, ...span } = other;
       const isSame =
         own.raisedMs === span.raisedMs && own.clearedMs === span.clearedMs && own.severity === span.severity;
       yield isSame ? { ...own, difference: 'same' } : { ...own, difference: 'changed', stored: span };

@@ -38,6 +38,8 @@ export interface PastAlarm extends AlarmSpan {
   readonly key: string;
   /** `product/id`, if it belongs to one. */
   readonly device?: string;
+  /** See `Alarm.reason`. */
+  readonly reason?: string;
   /** Its value at the raise; `null` if that is large. */
   readonly value: unknown;
   /** Only with `changed`: the alarm of the stored rule. */

@@ -22,6 +22,7 @@ import { createFinders, RemovedDevices } from '../state/removed-devices.js';
 import type { RuleJoins } from '../state/rule-joins.js';
 import { checkKey, isStateKey } from '../state/rule-role.js';
 import { PastAlarms } from './past-alarms.js';
+import type { FindModel } from '../check/model-check.js';
 import type { PastEvent } from './past-events.js';
 
 /** One version of a rule in a run. */
@@ -29,6 +30,7 @@ export interface PastRuleDeps {
   readonly rule: CompiledRule;
   readonly joins: RuleJoins;
   readonly parts: ProgramParts;
+  readonly findModel?: FindModel | undefined;
   /** Earlier events only fill totals, joins and latest values. */
   readonly fromMs: number;
   /** Without it no action runs. */
@@ -87,6 +89,7 @@ export class PastRule {
     this.#judge = createJudge(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
       ...createFinders(rule.name, undefined, () => removed),
+      findModel: deps.findModel,
       join: (message, variables) => joins.join(message, variables),
       output: (_key, output, isFired) => this.#onOutput(output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),

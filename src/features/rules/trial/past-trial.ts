@@ -11,21 +11,17 @@ import type { HostNode } from '../../../host/host-node.js';
 import { findHint } from '../check/rule-hints.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { CompiledRule } from '../rule-reader.js';
-import type { RuleJoins } from '../state/rule-joins.js';
 import { compareAlarms } from './past-alarms.js';
 import type { PastRequest, PastRun, PastVersion } from './past-answers.js';
 import { PastChart } from './past-chart.js';
 import { findKinds, type PastEvent, PastEvents } from './past-events.js';
 import { PastReadings } from './past-readings.js';
-import { findJoined, PastRule } from './past-rule.js';
+import { findJoined, PastRule, type PastRuleDeps } from './past-rule.js';
 import type { TrialClock } from './trial-clock.js';
 import { createTrialServices } from './trial-services.js';
 
 /** A compiled rule with its open joins. */
-export interface OpenRule {
-  readonly rule: CompiledRule;
-  readonly joins: RuleJoins;
-}
+export type OpenRule = Pick<PastRuleDeps, 'rule' | 'joins' | 'findModel'>;
 
 /** What a run over the history needs. */
 export interface PastTrialSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {

@@ -94,6 +94,7 @@ class RuleTrial {
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
+      findModel: language.findModel,
       openFacts: () => (this.#facts ??= createTrialFacts(clock, this.#setup.devices, language.findModel)),
       devices: createTrialFeed(clock.wallMs(), this.#setup.devices),
       openTable: (...table) => this.#setup.host.openTable(...table),

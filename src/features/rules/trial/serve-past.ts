@@ -220,7 +220,7 @@ class PastCall {
       return served.openTable(table, [rule.name], keyName, (name) => findTenant(name) === this.#tenant);
     };
     for (const plan of rule.joins) await joins.open(plan, { codec, openMap, openTable }, rule.file, () => undefined);
-    return { rule, joins };
+    return { rule, joins, findModel: served.language.findModel };
   }
 }
 

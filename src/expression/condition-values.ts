@@ -1,0 +1,134 @@
+/**
+ * Finds the values that have made a condition true. It reads fields and does arithmetic, but runs no loop and no function of a program. So it cannot
+ * fail, has no side effects, and its work depends only on the length of the condition.
+ */
+import { type ASTNode, serialize } from '@marcbachmann/cel-js';
+import { isShortList } from '../core/value-paths.js';
+import type { RuleMessage } from './api.js';
+import { isShort, numberOperators } from './fast-expression.js';
+import { isNode } from './metered-expression.js';
+import { valueAt } from './value-at.js';
+
+/** A value that a condition has read or calculated. */
+export interface ConditionValue {
+  /** A name with the fields below it, or the text of a calculation. */
+  readonly path: readonly string[];
+  readonly value: unknown;
+  /** How it relates to the number that it was compared with. */
+  readonly bound?: { readonly operator: Operator; readonly limit: number };
+}
+
+type Operator = '<' | '<=' | '>' | '>=';
+
+interface Scope {
+  readonly message: RuleMessage;
+  readonly roots: readonly string[];
+}
+
+/** `undefined` for a part that does not have the wanted result. */
+type Found = readonly ConditionValue[] | undefined;
+
+const negated = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
+const mirrored = { '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
+
+/** The values below `roots`, each once, those with a bound first. Other names only give limits, because a setting or a table may hold a PIN. */
+export function findConditionValues(
+  ast: ASTNode,
+  roots: readonly string[],
+  message: RuleMessage,
+): readonly ConditionValue[] {
+  const found = explain(ast, true, { message, roots }) ?? [];
+  const byPath = new Map<string, ConditionValue>();
+  for (const one of [...found.filter(({ bound }) => bound !== undefined), ...found]) {
+    if (!byPath.has(one.path.join())) byPath.set(one.path.join(), one);
+  }
+  return [...byPath.values()];
+}
+
+/** The field that an expression gives, if it does no more than read one. */
+export function findFieldPath(node: ASTNode | undefined): readonly string[] | undefined {
+  if (node === undefined) return undefined;
+  const { op, args } = node;
+  if (op === 'id') return [args];
+  if (op === '.' || op === '.?') return below(args[0], [args[1]]);
+  if (op === '[]' || op === '[?]') return args[1].op === 'value' ? below(args[0], [String(args[1].args)]) : undefined;
+  if (op === 'rcall') return args[0] === 'orValue' ? findFieldPath(args[1]) : undefined;
+  return op === 'call' ? findCalledPath(...args) : undefined;
+}
+
+function findCalledPath(name: string, [first, second]: readonly ASTNode[]): readonly string[] | undefined {
+  if (name === 'double') return findFieldPath(first);
+  return name === 'valueAt' && second?.op === 'value' ? below(first, String(second.args).split('.')) : undefined;
+}
+
+function below(parent: ASTNode | undefined, names: readonly string[]): readonly string[] | undefined {
+  return findFieldPath(parent)?.concat(names);
+}
+
+function explain(node: ASTNode, wanted: boolean, scope: Scope): Found {
+  const { op, args } = node;
+  if (op === '!_') return explain(args, !wanted, scope);
+  if (op === '&&' || op === '||') {
+    const sides = args.map((side) => explain(side, wanted, scope)).filter((side) => side !== undefined);
+    return sides.length >= ((op === '&&') === wanted ? 2 : 1) ? sides.flat() : undefined;
+  }
+  if (evaluate(node, scope.message) === !wanted) return undefined;
+  const read = listFields(node, scope);
+  if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=') return read;
+  const operator = wanted ? op : negated[op];
+  const bounded =
+    findBounded(args[0], operator, args[1], scope) ?? findBounded(args[1], mirrored[operator], args[0], scope);
+  return bounded === undefined ? read : [bounded, ...read];
+}
+
+function findBounded(side: ASTNode, operator: Operator, other: ASTNode, scope: Scope): ConditionValue | undefined {
+  const [value, limit] = [evaluate(side, scope.message), evaluate(other, scope.message)];
+  if (typeof value !== 'number' || typeof limit !== 'number' || !Number.isFinite(limit)) return undefined;
+  if (listFields(side, scope).length === 0) return undefined;
+  return { path: findFieldPath(side) ?? [serialize(side)], value, bound: { operator, limit } };
+}
+
+function listFields(node: unknown, scope: Scope): readonly ConditionValue[] {
+  if (Array.isArray(node)) return node.flatMap((part) => listFields(part, scope));
+  if (!isNode(node)) return [];
+  const path = findFieldPath(node);
+  if (path === undefined) return listFields(node.args, scope);
+  const value = scope.roots.includes(path[0] ?? '') ? readPath(path, scope.message) : undefined;
+  const isShown = isShort(value) || (isShortList(value) && value.every((one) => typeof one === 'number'));
+  return isShown ? [{ path, value }] : [];
+}
+
+function readPath([root = '', ...names]: readonly string[], { value, variables, facts }: RuleMessage): unknown {
+  const whole = root === 'value' ? value : (variables?.[root] ?? facts?.[root]);
+  return (names.length === 0 ? whole : valueAt(whole, names.join('.'))) ?? undefined;
+}
+
+/** `undefined` if the result is not known. */
+function evaluate(node: ASTNode | undefined, message: RuleMessage): unknown {
+  if (node === undefined) return undefined;
+  const { op, args } = node;
+  const path = findFieldPath(node);
+  if (path === undefined) return calculate(node, message);
+  if (op === 'rcall') return readPath(path, message) ?? evaluate(args[2][0], message);
+  if (op !== 'call' || args[0] !== 'double') return readPath(path, message);
+  const given = evaluate(args[1][0], message);
+  return isShort(given) ? Number(given) : undefined;
+}
+
+function calculate({ op, args }: ASTNode, message: RuleMessage): unknown {
+  if (op === 'value') return typeof args === 'bigint' ? Number(args) : args;
+  if (op === '-_') return combine('-', 0, evaluate(args, message));
+  const parts: readonly unknown[] = Array.isArray(args) ? args : [];
+  const nodes = parts.filter((part) => isNode(part));
+  // Integers among themselves divide without a fraction.
+  if (op === '/' && nodes.every((part) => findFieldPath(part) === undefined)) return undefined;
+  const [first, second, third] = nodes.map((part) => evaluate(part, message));
+  if (op === '?:' && typeof first === 'boolean') return first ? second : third;
+  return combine(op, first, second);
+}
+
+function combine(op: string, left: unknown, right: unknown): unknown {
+  if (op === '==' || op === '!=')
+    return isShort(left) && isShort(right) ? (left === right) === (op === '==') : undefined;
+  return typeof left === 'number' && typeof right === 'number' ? numberOperators[op]?.(left, right) : undefined;
+}

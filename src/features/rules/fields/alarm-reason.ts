@@ -1,0 +1,159 @@
+import type { ASTNode } from '@marcbachmann/cel-js';
+import type { ParsedNode } from 'yaml';
+import { durationToText } from '../../../config/units.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { segmentToText } from '../../../core/topic.js';
+import { type ConditionValue, findConditionValues, findFieldPath } from '../../../expression/condition-values.js';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import type { ValueModel } from '../../devices/api/product.js';
+import { unitToText } from '../../devices/api/unit-text.js';
+import { findStateText, readingToText } from '../api/alarm-value.js';
+import type { AlarmReading } from '../api/rule-state.js';
+import { findTopicDevice } from '../facts/fact-names.js';
+import type { AlarmPlan, Raise } from '../machine/rule-plan.js';
+import { cutText } from '../receivers/alarm-text.js';
+import { findChild, pairsOf, textOf } from './yaml-nodes.js';
+
+/** Where the values of an alarm's conditions come from. */
+export interface AlarmSources {
+  /** The names that hold readings. */
+  readonly roots: readonly string[];
+  readonly aggregates: readonly { readonly name: string; readonly kind: string; readonly text: string }[];
+  /** That field of the rule. */
+  readonly total: ParsedNode | undefined;
+}
+
+/** The part of a rule that its reasons are made from. */
+interface Explained extends AlarmSources, Pick<AlarmPlan, 'times'> {
+  /** Empty for an alarm with `silent`. */
+  readonly raise: string;
+  readonly patterns: readonly string[];
+  readonly expressions: ExpressionCompiler;
+}
+
+/** What a value of a condition stands for. Both paths begin below the properties. */
+interface Origin {
+  /** Without it, the title in the model is the name. */
+  readonly name?: string;
+  /** The property that has its unit. */
+  readonly measured?: readonly string[] | undefined;
+  /** The property on whose chart its limit makes sense. */
+  readonly charted?: readonly string[] | undefined;
+}
+
+type Fields = Readonly<Record<string, ValueModel>> | undefined;
+
+/** Each record and each message of an alarm carries its reason, so that stays short. */
+const readingsMax = 4;
+const wordBytesMax = 80;
+/** No budget counts the work of explaining, so a longer condition gets no reason. */
+const conditionLengthMax = 2000;
+const relations = { '<': 'below', '<=': 'at or below', '>': 'above', '>=': 'at or above' } as const;
+const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first', 'last']);
+const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
+
+/** See `AlarmPlan.explain`. The condition is parsed at the first raise, when it is known to be correct. */
+export function createExplain(rule: Explained): AlarmPlan['explain'] {
+  const { raise, roots, times, expressions } = rule;
+  const [findOrigin, findFields] = [createFindOrigin(rule), createFindFields(rule.patterns)];
+  const often = times === undefined ? '' : `, ${times.count} times in ${toWords(times.withinMs)}`;
+  let ast: ASTNode | undefined;
+  return (raised) => {
+    const { message, waitMs = 0 } = raised;
+    const lasting = waitMs > 0 ? ` for ${toWords(waitMs)}` : often;
+    const state = raise === '' ? 'silent' : findStateText(message.value);
+    if (state !== undefined) return { reason: shorten(state) + lasting };
+    if (raise.length > conditionLengthMax) return {};
+    const values = findConditionValues((ast ??= expressions.parse(raise)), roots, message).slice(0, readingsMax);
+    if (values.length === 0) return {};
+    const fields = findFields(raised);
+    const readings = values.map((one) => toReading(one, findOrigin(one.path), fields));
+    const clauses = readings.map((one, at) => toClause(one, values[at]?.bound));
+    return { reason: clauses.join(' and ') + lasting, readings };
+  };
+}
+
+function createFindOrigin({ aggregates, total, expressions }: Explained): (path: readonly string[]) => Origin {
+  const totals = new Map(
+    pairsOf(findChild(total, 'properties')).flatMap(([name, result]) =>
+      pairsOf(result).map(([kind, node]) => [name, kind === 'count' ? undefined : textOf(node).split('.')] as const),
+    ),
+  );
+  const ofAggregates = new Map<string, Origin>();
+  const readAggregate = ({ name, kind, text }: AlarmSources['aggregates'][number]): Origin => {
+    const hasUnit = chartedKinds.has(kind) || summedKinds.has(kind);
+    const measured = hasUnit ? findProperty(findFieldPath(expressions.parse(text)) ?? []) : undefined;
+    const origin = { name, measured, charted: chartedKinds.has(kind) ? measured : undefined };
+    ofAggregates.set(name, origin);
+    return origin;
+  };
+  return (path) => {
+    const aggregate = aggregates.find(({ name }) => name === path.join());
+    if (aggregate !== undefined) return ofAggregates.get(aggregate.name) ?? readAggregate(aggregate);
+    const property = findProperty(path);
+    if (property === undefined)
+      return {
+        name: path.join('.').replaceAll(/(?<![\w.])value\.(?:properties\.)?|(?<=\bprevious\.)properties\./g, ''),
+      };
+    const name = property.join('.');
+    if (path[0] === 'previous') return { name: `previous ${name}`, measured: property };
+    return totals.has(name) ? { name, measured: totals.get(name) } : { measured: property, charted: property };
+  };
+}
+
+function findProperty([root, ...names]: readonly string[]): readonly string[] | undefined {
+  if (root === 'latest') return names;
+  return (root === 'value' || root === 'previous') && names[0] === 'properties' ? names.slice(1) : undefined;
+}
+
+/** A window or a total has no topic of a device, so the product comes from the patterns if they agree. */
+function createFindFields(patterns: readonly string[]): (raised: Raise) => Fields {
+  const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));
+  const [only] = products.size === 1 ? products : [];
+  return ({ rule, message, findModel }) => {
+    if (only !== undefined) return findModel?.(toClusterName(findTenant(rule), segmentToText(only)))?.properties;
+    const device = findTopicDevice(rule, message.topic);
+    return device === undefined ? undefined : findModel?.(nameToRef(device).product)?.properties;
+  };
+}
+
+function toReading(
+  { value, bound }: ConditionValue,
+  { name, measured = [], charted }: Origin,
+  fields: Fields,
+): AlarmReading {
+  const { title, unit } = describeProperty(measured, fields);
+  return {
+    name: shorten(name ?? title),
+    ...(charted && { property: charted.map((one) => one.replaceAll(/[.\\]/g, String.raw`\$&`)).join('.') }),
+    value: typeof value === 'string' ? shorten(value) : value,
+    ...(unit !== undefined && { unit: unitToText(shorten(unit)) }),
+    ...(bound && { limit: bound.limit }),
+  };
+}
+
+function describeProperty(path: readonly string[], fields: Fields = {}): { title: string; unit: string | undefined } {
+  let model: Pick<ValueModel, 'fields' | 'items' | 'unit'> | undefined = { fields };
+  const titles: string[] = [];
+  for (const name of path) {
+    const known: ValueModel | undefined = model?.fields?.[name];
+    titles.push(known?.title ?? name);
+    model = known ?? model?.items;
+  }
+  return { title: titles.join('.'), unit: model?.unit };
+}
+
+function toClause({ name, value, unit }: AlarmReading, bound: ConditionValue['bound']): string {
+  const clause = `${name} is ${readingToText(value, unit)}`;
+  return bound === undefined ? clause : `${clause}, ${relations[bound.operator]} ${readingToText(bound.limit)}`;
+}
+
+function shorten(text: string): string {
+  return cutText(text, wordBytesMax);
+}
+
+/** Beside a measured value, `15m` would read as metres. */
+function toWords(ms: number): string {
+  return durationToText(ms).replace(/[a-z]+/, (unit) => (unit === 'm' ? ' min' : ` ${unit}`));
+}

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import type { ThingModel } from '../../../src/features/devices/api/product.js';
+import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
+import { outputsOf } from './trial-fixture.js';
+
+const room: ThingModel = {
+  properties: {
+    co2: { type: 'number', title: 'CO2', unit: '[ppm]' },
+    ENERGY: { type: 'object', fields: { Power: { type: 'number', unit: 'W' } } },
+    ...Object.fromEntries(['a', 'b', 'on', 'mode', 'cells'].map((name) => [name, { type: 'any' }] as const)),
+  },
+};
+
+/** The changes of the alarms of a rule, in which `$` stands for the properties. The reports are a second apart. */
+async function changesOf(
+  rule: string,
+  reports: readonly object[],
+  devices: readonly string[] = [],
+): Promise<readonly Alarm[]> {
+  const events = reports.map((properties, at) => {
+    const device = devices[at] ?? 'r1';
+    const topic = `/device/room/${device}/message/property/report`;
+    return { topic, value: { product: 'room', device, properties }, atMs: at * 1000 };
+  });
+  const text = `name: r\nfrom: /device/room/{device}/message/property/report\n${rule.replaceAll('$', 'value.properties')}`;
+  const lines = await outputsOf(text, events, { language: { findModel: () => room } });
+  return lines.map((line) => JSON.parse(line.replace(/^\/alarm\S+ /, '')));
+}
+
+describe('the reason of an alarm', () => {
+  const report = { co2: 1864, a: 7, b: 0.1 + 0.2, on: false, mode: 'eco', cells: [3, 5], ENERGY: { Power: 2875 } };
+  for (const [raise, reason] of [
+    ['$.ENERGY.Power >= 2000', 'ENERGY.Power is 2,875 W, at or above 2,000'],
+    ['valueAt($, "ENERGY.Power") > 2 * 1000', 'ENERGY.Power is 2,875 W, above 2,000'],
+    ['-5 < $["a"]', 'a is 7, above -5'],
+    ['!($.a < 5)', 'a is 7, at or above 5'],
+    ['$.a < 5 || $.a > 6', 'a is 7, above 6'],
+    ['($.on && $.a > 1) || $.b < 1', 'b is 0.3, below 1'],
+    ['has($.a) && !$.on && $.a > 1', 'a is 7, above 1 and on is false'],
+    ['$.a > settings.?limit.orValue(6)', 'a is 7, above 6'],
+    ['$.a > ($.mode == "eco" ? 5 : 9)', 'a is 7, above 5 and mode is "eco"'],
+    ['$.mode != settings.?pin.orValue("1234")', 'mode is "eco"'],
+    ['$.a - $.b > 5', 'a - b is 6.7, above 5 and a is 7 and b is 0.3'],
+    ['$.cells[1] > 4', 'cells.1 is 5, above 4'],
+    ['$.cells.exists(one, one > 4)', 'cells is [3,5]'],
+    ['bits($.a, 1, 1) > 0', 'a is 7'],
+    ['true', undefined],
+  ]) {
+    it(`is ${reason} for ${raise}`, async () => {
+      const [alarm = assert.fail()] = await changesOf(`each: device\nalarm: { raise: '${raise}' }`, [report]);
+      assert.equal(alarm.reason, reason);
+    });
+  }
+
+  for (const [rule, reason] of [
+    ['alarm: { raise: $.co2 > 1000, for: 15m }', 'CO2 is 1,864 ppm, above 1,000 for 15 min'],
+    ['alarm: { raise: $.co2 > 1000, times: 2, within: 1h }', 'CO2 is 1,864 ppm, above 1,000, 2 times in 1 h'],
+    ['alarm: { silent: \'settings.?wait.orValue("30s")\' }', 'silent for 30 s'],
+    [
+      'alarm: { raise: $.co2 > previous.properties.co2 }',
+      'CO2 is 1,864 ppm, above 1,200 and previous co2 is 1,200 ppm',
+    ],
+    [
+      'window: 1m\naggregate: { mean: { avg: $.co2 } }\nalarm: { raise: mean > 1000 }',
+      'mean is 1,532 ppm, above 1,000',
+    ],
+    ['window: 1m\nalarm: { raise: count > 1 }', 'count is 2, above 1'],
+  ]) {
+    it(`is ${reason}`, async () => {
+      assert.equal((await changesOf(`each: device\n${rule}`, [{ co2: 1200 }, report]))[0]?.reason, reason);
+    });
+  }
+
+  it('gives a total the unit of its property', async () => {
+    const rule = 'total: { every: 1m, properties: { top: { max: co2 } } }\nalarm: { raise: $.top > 1000 }';
+    assert.equal((await changesOf(rule, [report]))[0]?.reason, 'top is 1,864 ppm, above 1,000');
+  });
+
+  it('stays through a new severity and the end, which add the newer value', async () => {
+    const rule = 'each: device\nalarm: { raise: $.co2 > 1000, severity: { critical: $.co2 > 2000 } }';
+    const changes = await changesOf(rule, [{ co2: 1100 }, { co2: 2500 }, { co2: 600 }]);
+    assert.deepEqual(
+      changes.map((alarm) => findReasonText(alarm)),
+      [
+        'CO2 is 1,100 ppm, above 1,000',
+        'CO2 was 1,100 ppm, above 1,000, now 2,500 ppm',
+        'CO2 was 1,100 ppm, above 1,000, now 600 ppm',
+      ],
+    );
+    assert.deepEqual(changes[2]?.readings, [{ name: 'CO2', property: 'co2', value: 1100, unit: 'ppm', limit: 1000 }]);
+  });
+
+  it('does not pass to another device of a shared key', async () => {
+    const [, end] = await changesOf('alarm: { raise: $.a > 1 }', [{ a: 2 }, { a: 0 }], ['r1', 'r2']);
+    assert.deepEqual([end?.device, end?.reason, end?.readings], ['room/r2', undefined, undefined]);
+  });
+
+  it('cuts a long string', async () => {
+    const [alarm] = await changesOf('alarm: { raise: $.mode != "" }', [{ mode: 'x'.repeat(4000) }]);
+    assert.match(alarm?.reason ?? '', /^mode is "x{77}…"$/);
+  });
+});
