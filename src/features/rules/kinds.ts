@@ -7,6 +7,7 @@ import { createYield } from '../../core/time/turns.js';
 import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
+import { findPeerFault } from '../../io/nodejs/optional-peers.js';
 import { followProducts, watchFit } from './check/product-fit.js';
 import { CompiledCapacity } from './compiled-capacity.js';
 import { ruleFields } from './options.js';
@@ -67,11 +68,16 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
     check: (document) => void documentToSettings(document, findReach(host, document)),
     start: async (first) => {
       const { name, tenant } = first;
+      // It starts without the package too, because its messages must wait, and rules may need it.
+      let mailFault = await findMailFault([first.texts]);
       const receiver = await receiversOf(host).start(name, documentToSettings(first));
       return {
-        update: (document) => receiver.update(documentToSettings(document)),
-        // The operator gets a warning instead.
-        trouble: () => (tenant === undefined ? undefined : receiver.queue.findTrouble()),
+        update: async (document) => {
+          receiver.update(documentToSettings(document));
+          mailFault = await findMailFault([document.texts]);
+        },
+        // Of failed attempts, the operator gets a warning instead.
+        trouble: () => mailFault ?? (tenant === undefined ? undefined : receiver.queue.findTrouble()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
     },
@@ -79,15 +85,20 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
 }
 
 function findNeeds({ texts, tenant }: ResourceDocument): readonly string[] {
-  return findReceiverNames(texts).map((name) => `receiver/${toClusterName(tenant, name)}`);
+  const names = findNotifySteps(texts).map((step) => readField(step, 'receiver'));
+  return names.filter((name) => typeof name === 'string').map((name) => `receiver/${toClusterName(tenant, name)}`);
 }
 
-/** The receivers that the steps of a rule name. */
-function findReceiverNames(part: unknown): readonly string[] {
+/** The fields of each step `notify` of a rule. */
+function findNotifySteps(part: unknown): readonly unknown[] {
   if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return [];
-  const name = readField(readField(part, 'notify'), 'receiver');
   const inner = Object.entries(part).filter(([field]) => Array.isArray(part) || stepLists.has(simplify(field)));
-  return [...(typeof name === 'string' ? [name] : []), ...inner.flatMap(([, one]) => findReceiverNames(one))];
+  return [readField(part, 'notify') ?? [], ...inner.map(([, one]) => findNotifySteps(one))].flat();
+}
+
+/** Why this node cannot send mail, if one of these receivers or steps would. */
+async function findMailFault(senders: readonly unknown[]): Promise<string | undefined> {
+  return senders.some((one) => readField(one, 'mail') !== undefined) ? findPeerFault('nodemailer', 'mail') : undefined;
 }
 
 /** The kind `rule`. Its fields are those of a rule file. */
@@ -128,6 +139,7 @@ export function createRuleKind(
     start: async (first) => {
       // No closure may use `first`, which would keep the first version compiled.
       let newest = first;
+      let mailFault = await findMailFault(findNotifySteps(first.texts));
       const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
       const started = await startRunner(
         node,
@@ -150,8 +162,9 @@ export function createRuleKind(
           capacity.onRunning(document, next.heapBytes);
           await started.runner.replace(next);
           await fit.update(document);
+          mailFault = await findMailFault(findNotifySteps(document.texts));
         },
-        note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
+        note: () => mailFault ?? started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes takes its state along.
         stop: (reason) => {
           fit.stop();

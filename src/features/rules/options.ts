@@ -144,7 +144,7 @@ export const notifyFields = fields(
     every: time('the least time between two messages, such as 15m'),
     /** What `every` limits separately. @defaultValue the key of the rule or else the topic, with the state of an alarm */
     key: expression('an expression that gives what is limited separately'),
-    /** The longest wait for the server. */
+    /** The longest wait for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
     timeoutMs,
     /** Certificates for the server. With it, mail leaves only with TLS. */
     tls: tlsFields,

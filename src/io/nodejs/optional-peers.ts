@@ -18,7 +18,7 @@ import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/servi
 import type * as RsocketCore from 'rsocket-core';
 import type * as Flowable from 'rsocket-flowable';
 import type * as Serial from 'serialport';
-import { ClusterError, errorText, readField } from '../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
 
 /** What `loadPeer` gives for each name. */
 export interface Peers {
@@ -116,10 +116,10 @@ const loaded = new Set<keyof Peers>();
 export async function loadPeer<Name extends keyof Peers>(name: Name, user: string): Promise<Peers[Name]> {
   const peer = peers[name];
   const install = `npm install ${peer.install}`;
-  for (const [part, [from, below]] of loaded.has(name) ? [] : Object.entries(peer.versions)) {
+  for (const [part, range] of loaded.has(name) ? [] : Object.entries(peer.versions)) {
     const version = findVersion(part);
     if (version === undefined) continue;
-    if (isBefore(version, from) || (below !== undefined && !isBefore(version, below))) {
+    if (!isInRange(version, range)) {
       throw new ClusterError('invalid-options', `${user} does not work with ${part} ${version}: ${install}`);
     }
   }
@@ -131,6 +131,18 @@ export async function loadPeer<Name extends keyof Peers>(name: Name, user: strin
   });
   loaded.add(name);
   return library;
+}
+
+/** Says what `loadPeer` would reject with. It does not load a package that is installed in a version that works. */
+export async function findPeerFault(name: keyof Peers, user: string): Promise<string | undefined> {
+  if (Object.entries(peers[name].versions).every(([part, range]) => isInRange(findVersion(part) ?? '0', range)))
+    return undefined;
+  const [result] = await Promise.allSettled([loadPeer(name, user)]);
+  return result.status === 'rejected' ? withoutCode(errorText(result.reason)) : undefined;
+}
+
+function isInRange(version: string, [from, below]: readonly [from: string, below?: string]): boolean {
+  return !isBefore(version, from) && (below === undefined || isBefore(version, below));
 }
 
 /** Reads the file itself, because Node.js would remember it. A package inside of a bundle has no file, and is not checked. */

@@ -3,13 +3,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { loadPeer } from '../../../src/io/nodejs/optional-peers.js';
+import { type findPeerFault, loadPeer } from '../../../src/io/nodejs/optional-peers.js';
 import { UserFolder } from '../../package/user-folder.js';
 
 describe('an optional package', () => {
   let folder: UserFolder;
   /** The loader of a program in the folder. */
   let load: typeof loadPeer;
+  let findFault: typeof findPeerFault;
 
   const install = (name: string, version: string, code = `exports.version = '${version}';`): void => {
     folder.write(`node_modules/${name}/package.json`, JSON.stringify({ name, version, main: 'index.js' }));
@@ -21,13 +22,24 @@ describe('an optional package', () => {
     const outfile = join(folder.path, 'loader.mjs');
     const entryPoints = ['src/io/nodejs/optional-peers.ts'];
     await build({ entryPoints, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node' });
-    ({ loadPeer: load } = (await import(pathToFileURL(outfile).href)) as { loadPeer: typeof loadPeer });
+    ({ loadPeer: load, findPeerFault: findFault } = (await import(pathToFileURL(outfile).href)) as {
+      loadPeer: typeof loadPeer;
+      findPeerFault: typeof findPeerFault;
+    });
   });
   afterEach(() => folder.remove());
 
   it('that is missing is named, with the advice to restart', async () => {
     const message = /this bridge needs a client library: npm install pg@8, then restart the node$/;
     await assert.rejects(load('pg', 'this bridge'), { code: 'invalid-options', message });
+  });
+
+  it('is checked before its first use, without being loaded', async () => {
+    assert.match(String(await findFault('nodemailer', 'mail')), /^mail needs a client library: npm install nodemailer/);
+    install('nodemailer', '6.0.0');
+    assert.match(String(await findFault('nodemailer', 'mail')), /^mail does not work with nodemailer 6.0.0/);
+    install('nodemailer', '10.0.0', "throw new Error('loaded');");
+    assert.equal(await findFault('nodemailer', 'mail'), undefined);
   });
 
   it('that is too old is refused, and its successor is found without a restart', async () => {

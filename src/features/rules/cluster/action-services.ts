@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import type { CancelToken } from '../../../core/cancel.js';
-import { after } from '../../../core/clock.js';
+import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
 import { TurnBudget } from '../../../core/time/turn-budget.js';
@@ -25,6 +25,8 @@ export const actionServicesOf = perNode('actions of rules', (host) => new Action
 
 /** Reading the answer of a server takes up to 0.4 ms. */
 const answersPerTurn = 32;
+/** A server that has the whole mail will probably deliver it, so giving up earlier makes duplicates (RFC 5321, 4.5.3.2.6). */
+const mailConfirmMs = 600_000;
 
 function findSecretsFolder(): string {
   const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
@@ -96,7 +98,9 @@ class ActionServices implements RuleServices {
   }
 
   sendMail(mail: Mail, cancel: CancelToken): Promise<void> {
-    return this.#within(mail.timeoutMs, cancel, (signal) => sendMail(mail, signal));
+    return this.#within(mail.timeoutMs, cancel, (signal, extend) =>
+      sendMail(mail, signal, () => extend(Math.max(mail.timeoutMs, mailConfirmMs))),
+    );
   }
 
   async readSecret(source: 'env' | 'file', name: string): Promise<string> {
@@ -112,7 +116,11 @@ class ActionServices implements RuleServices {
     return `${this.#node.name}/${this.#node.epoch}/${this.#ids}`;
   }
 
-  #within<T>(timeoutMs: number, cancel: CancelToken, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #within<T>(
+    timeoutMs: number,
+    cancel: CancelToken,
+    run: (signal: AbortSignal, extend: (waitMs: number) => void) => Promise<T>,
+  ): Promise<T> {
     const { clock } = this.#node.parts;
     const abort = new AbortController();
     return new Promise((resolve, reject) => {
@@ -120,11 +128,21 @@ class ActionServices implements RuleServices {
         reject(error);
         abort.abort(error);
       };
-      const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
-        end(new ClusterError('deadline-exceeded', `the server did not answer within ${timeoutMs} ms`));
-      });
+      const wait = (waitMs: number): CancelTimer =>
+        clock.setTimer(after(clock.now(), waitMs), () => {
+          end(new ClusterError('deadline-exceeded', `the server did not answer within ${waitMs} ms`));
+        });
+      let cancelTimer: CancelTimer | undefined = wait(timeoutMs);
+      const extend = (waitMs: number): void => {
+        cancelTimer?.();
+        cancelTimer &&= wait(waitMs);
+      };
+      const stopTimer = (): void => {
+        cancelTimer?.();
+        cancelTimer = undefined;
+      };
       const unlisten = cancel.listen(() => end(new ClusterError('cancelled', 'the rule has stopped')));
-      run(abort.signal).finally(cancelTimer).finally(unlisten).then(resolve, reject);
+      run(abort.signal, extend).finally(stopTimer).finally(unlisten).then(resolve, reject);
     });
   }
 }

@@ -10,6 +10,11 @@ export const ruleMetrics = {
   keys: declareGauge<'rule'>('scalebus_rule_keys', 'Keys that a rule remembers at this node'),
   alarms: declareGauge<'rule'>('scalebus_rule_alarms', 'Active alarms of a rule that this node owns'),
   pending: declareGauge<'rule'>('scalebus_rule_pending', 'Outputs of a rule whose actions have not ended'),
+  /** Only the node with its queue counts them. */
+  receiverFailures: declareGauge<'receiver'>(
+    'scalebus_receiver_failures',
+    'Failed attempts in a row to send the waiting messages of a receiver',
+  ),
   /** See [the parts](limits.md#memory-of-a-tenants-rules). */
   tenantBytes: declareGauge<'tenant' | 'part'>(
     'scalebus_tenant_rule_bytes',

@@ -1,11 +1,15 @@
 import { createHash } from 'node:crypto';
 import { Socket } from 'node:net';
+import { domainToASCII } from 'node:url';
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type { Mail } from '../api/rule-services.js';
 
-/** Sends a mail over its own connection. Rejects with `rejected` if the server refuses it for good, or for one of its addresses; that error has `ran`. */
-export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
+/**
+ * Sends a mail over its own connection, and calls `onWritten` when only the server's confirmation is missing. Rejects with `rejected` if the server
+ * refuses it for good, or takes it for only some addresses; that error has `ran`, and see `readDeferred`.
+ */
+export async function sendMail(mail: Mail, signal: AbortSignal, onWritten?: () => void): Promise<void> {
   const { createTransport } = await loadPeer('nodemailer', 'mail');
   signal.throwIfAborted();
   const { user, password = '', tls, from, to, subject, text, id } = mail;
@@ -17,14 +21,41 @@ export async function sendMail(mail: Mail, signal: AbortSignal): Promise<void> {
   signal.addEventListener('abort', () => socket.destroy(), { once: true });
   const identity =
     id === undefined ? {} : { messageId: `<${createHash('sha256').update(id).digest('hex').slice(0, 32)}@scalebus>` };
-  const { rejected } = await createTransport({ ...server, ...login, ...(tls && { tls, requireTLS: true }), socket })
-    .sendMail({ from, to: [...to], subject, text, ...identity })
-    .catch((error: unknown) => {
-      const code = Number(readField(error, 'responseCode')) >= 500 ? 'rejected' : 'unavailable';
-      throw new ClusterError(code, `the mail server ${server.host} did not take the mail: ${errorText(error)}`);
-    });
-  if (rejected.length === 0) return;
-  throw new ClusterError('rejected', `the mail server refused ${rejected.join(', ')}`, { ran: true });
+  const transport = createTransport({ ...server, ...login, ...(tls && { tls, requireTLS: true }), socket });
+  transport.use('stream', ({ message }, done) => {
+    message.processFunc((content) => content.once('end', () => onWritten?.()));
+    done();
+  });
+  const sent = await transport.sendMail({ from, to: [...to], subject, text, ...identity }).catch((error: unknown) => {
+    const code = isPermanent(error) && listDeferred(error).length === 0 ? 'rejected' : 'unavailable';
+    throw new ClusterError(code, `the mail server ${server.host} did not take the mail: ${errorText(error)}`);
+  });
+  if (sent.rejected.length > 0) throw toPartialFailure(to, sent.rejected, listDeferred(sent));
+}
+
+function toPartialFailure(to: readonly string[], rejected: readonly string[], later: readonly string[]): ClusterError {
+  const lists = { refused: rejected.filter((address) => !later.includes(address)), deferred: later };
+  const parts = Object.entries(lists).flatMap(([verb, list]) => (list.length > 0 ? `${verb} ${list.join(', ')}` : []));
+  const keys = new Set(later.map((address) => toComparable(address)));
+  const details = { deferred: to.filter((address) => keys.has(toComparable(address))) };
+  return new ClusterError('rejected', `the mail server ${parts.join(', and ')}`, { ran: true, details });
+}
+
+/** The client reports an address as it has sent it, with the domain in lower case or Punycode. */
+function toComparable(address: string): string {
+  return address.replace(/[^@]*$/, (domain) => domainToASCII(domain) || domain);
+}
+
+/** A reply of 4xx is temporary (RFC 5321, 4.2.1). */
+function isPermanent(error: unknown): boolean {
+  return Number(readField(error, 'responseCode')) >= 500;
+}
+
+function listDeferred(result: unknown): readonly string[] {
+  const errors = readField(result, 'rejectedErrors');
+  return Array.isArray(errors)
+    ? errors.filter((one) => !isPermanent(one)).map((one) => String(readField(one, 'recipient')))
+    : [];
 }
 
 function readServer(text: string): { readonly host: string; readonly port: number; readonly secure: boolean } {

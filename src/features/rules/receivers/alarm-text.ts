@@ -4,11 +4,11 @@ import { readField } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
-import { findValueText } from '../api/alarm-value.js';
+import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
 import { type Alarm, alarmSeverities } from '../api/rule-state.js';
 
-/** An alarm with the display name of its device. */
-export type NamedAlarm = Alarm & { readonly displayName?: string | undefined };
+/** An alarm with the display name and the site of its device. */
+export type NamedAlarm = Alarm & { readonly displayName?: string | undefined; readonly site?: string | undefined };
 
 /** The alarms of one rule with the same change. */
 interface Section {
@@ -32,6 +32,8 @@ const gatewaysMax = 3;
 
 /** One line about all these alarms, for the subject of a mail. */
 export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
+  const single = findSingle(alarms);
+  if (single !== undefined) return `${cutText(single.lead, 200)} - ${toChange(single.alarm)}`;
   return cutText(
     toSections(alarms)
       .map((section) => toHead(section))
@@ -42,6 +44,11 @@ export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
 
 /** The text about these alarms, the most urgent first. If it would be too long, it counts the alarms that it cannot name. */
 export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): string {
+  const single = findSingle(alarms);
+  if (single !== undefined) {
+    const { lead, alarm } = single;
+    return cutText(`${lead}\n${toChange(alarm)}: ${withDetails(idOf(alarm), alarm)}`, bytesMax);
+  }
   const sections = toSections(alarms);
   let text = '';
   for (const count of namedCounts) {
@@ -63,6 +70,18 @@ export function cutText(text: string, bytesMax: number): string {
   return `${kept}…`;
 }
 
+/** A phone shows only the beginning of a message, so one about a single alarm begins with where and what. */
+function findSingle([alarm, other]: readonly NamedAlarm[]):
+  | { readonly alarm: Alarm; readonly lead: string }
+  | undefined {
+  if (alarm?.reason === undefined || other !== undefined) return undefined;
+  return { alarm, lead: escapeControls(withReason(cutText(alarm.displayName ?? idOf(alarm), valueLengthMax), alarm)) };
+}
+
+function toChange({ rule, change, active, severity }: Alarm): string {
+  return `${rule} ${changeTexts[change]}${active ? ` (${severity})` : ''}`;
+}
+
 function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   const sections = new Map<string, Section>();
   const gateways = new Set(alarms.flatMap((alarm) => findLostGateway(alarm) ?? []));
@@ -71,7 +90,7 @@ function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   for (const alarm of alarms.toSorted(
     (left, right) => rankOf(left) - rankOf(right) || placeOf(left) - placeOf(right),
   )) {
-    const head = `${alarm.rule} ${changeTexts[alarm.change]}${alarm.active ? ` (${alarm.severity})` : ''}`;
+    const head = toChange(alarm);
     const section = sections.get(head) ?? { head, alarms: [] };
     sections.set(head, section);
     section.alarms.push(alarm);
@@ -105,23 +124,36 @@ function findLostGateway({ value }: Alarm): string | undefined {
 
 function toLines(section: Section, count: number): readonly string[] {
   const { alarms } = section;
-  const named = alarms.slice(0, count).map((alarm) => `- ${toLine(alarm)}`);
+  const named = alarms.slice(0, count).map((alarm) => `- ${withDetails(withReason(nameOf(alarm), alarm), alarm)}`);
   const more = named.length > 0 && named.length < alarms.length ? [`- and ${alarms.length - named.length} more`] : [];
   return [toHead(section), ...named, ...more];
 }
 
-/** A device chooses its values, so they must not begin a line of their own. */
-function toLine(alarm: NamedAlarm): string {
-  const { raisedMs, value, by, note } = alarm;
-  const shown =
-    value === null ? undefined : cutText(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
-  const parts = [nameOf(alarm), shown, `raised ${timeToText(raisedMs)}`, by && `by ${by}`, note];
-  return escapeControls(parts.filter(Boolean).join(', '));
+function withReason(name: string, alarm: NamedAlarm): string {
+  const where = [name, cutText(alarm.site ?? '', valueLengthMax)].filter(Boolean).join(', ');
+  return [where, findReasonText(alarm)].filter(Boolean).join(': ');
 }
 
-function nameOf({ value, device, key, displayName }: NamedAlarm): string {
-  const name = findValueDevice(value) ?? device ?? key;
-  return escapeControls(displayName === undefined ? name : `${cutText(displayName, valueLengthMax)} (${name})`);
+/** A device chooses its values, so they must not begin a line of their own. */
+function withDetails(lead: string, alarm: Alarm): string {
+  const { raisedMs, value, active, severity, by, note } = alarm;
+  const isShown = value !== null && addsToReason(alarm);
+  const shown = isShown && cutText(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
+  const raised = `raised ${timeToText(raisedMs)}`;
+  return escapeControls(
+    [lead, shown, raised, !active && `was ${severity}`, by && `by ${by}`, note].filter(Boolean).join(', '),
+  );
+}
+
+function nameOf(alarm: NamedAlarm): string {
+  const { displayName } = alarm;
+  return escapeControls(
+    displayName === undefined ? idOf(alarm) : `${cutText(displayName, valueLengthMax)} (${idOf(alarm)})`,
+  );
+}
+
+function idOf({ value, device, key }: Alarm): string {
+  return findValueDevice(value) ?? device ?? key;
 }
 
 /** The other fields of a report only repeat the device and the time. */

@@ -1,4 +1,15 @@
-import { choice, count, duration, fields, having, lateSecret, list, map, text } from '../../../config/kinds.js';
+import {
+  boolean,
+  choice,
+  count,
+  duration,
+  fields,
+  having,
+  lateSecret,
+  list,
+  map,
+  text,
+} from '../../../config/kinds.js';
 import { alarmSeverities } from '../api/rule-state.js';
 import { oneAddress } from '../options.js';
 
@@ -76,7 +87,7 @@ export const receiverResource = fields({
   groupWaitMs: duration({ usual: '10s', least: 0, most: '1h' }),
   /** The least time between two messages about alarms. */
   groupIntervalMs: duration({ usual: '1m', least: '6s', most: '1d' }),
-  /** The longest wait for the server. */
+  /** The longest wait for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
   timeoutMs: duration({ usual: '10s', most: '25s' }),
   /** Certificates for the server. With it, mail leaves only with TLS. */
   tls: fields({
@@ -90,5 +101,9 @@ export const receiverResource = fields({
     passphrase: lateSecret(),
     /** The list of revoked certificates, as PEM text. */
     crl: lateSecret(),
+    /** The name that the certificate of the server must have. @defaultValue the host */
+    servername: lateSecret(),
+    /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+    verify: boolean(),
   }),
 });

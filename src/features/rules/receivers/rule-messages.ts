@@ -9,9 +9,16 @@ import type { RuleRunnerDeps } from '../runner-options.js';
 import { isAlarm } from '../state/note-alarm.js';
 import { AlarmMessages, lineOf } from '../steps/alarm-messages.js';
 import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.js';
-import { readRetryAfterMs } from '../steps/retry-after.js';
+import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { isFinal } from '../steps/step-parts.js';
-import { type Batch, placeOf, type QueuedMessage, sendPauses, type SendResult } from './machine/message-queue.js';
+import {
+  type Batch,
+  narrowTo,
+  placeOf,
+  type QueuedMessage,
+  sendPauses,
+  type SendResult,
+} from './machine/message-queue.js';
 import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
 
 /** The alarms in one call, when a rule ends many at once. */
@@ -107,9 +114,10 @@ export class RuleMessages implements StepMessages {
     if (isLast) return this.#note(given, { outcome: { state: 'failed', failures: 1, error } });
     if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
     if (AlarmMessages.of(given.context)?.isTrue(given.event) === false) return;
+    const deferred = readDeferred(cause);
     await this.#queue
       ?.add({
-        message: this.#toQueued(given),
+        message: deferred ? narrowTo(this.#toQueued(given), deferred) : this.#toQueued(given),
         waitMs: sendPauses.backoffMs,
         error,
         retryAfterMs: readRetryAfterMs(cause),
@@ -184,14 +192,24 @@ export class RuleMessages implements StepMessages {
     try {
       const newest = must(event, 'the event of a message that waits');
       // A joined text is not about one alarm, whose end would take it out of the queue of a receiver.
-      const pauseMs = await send(messages.length > 1 ? { ...newest, output: undefined } : newest, text, limitKey);
+      const pauseMs = await send(
+        messages.length > 1 ? { ...newest, output: undefined } : newest,
+        text,
+        limitKey,
+        messages[0]?.to,
+      );
       return { kind: pauseMs === 0 ? 'sent' : 'held', pauseMs };
     } catch (thrown) {
-      const error = ClusterError.from(thrown, 'unavailable');
-      if (isFinal(error) && error.code !== 'cancelled') return refuse(withoutCode(error.message));
-      if (error.code !== 'cancelled') this.#monitor.retried(error);
-      return { kind: 'failed', error: withoutCode(error.message), retryAfterMs: readRetryAfterMs(error) };
+      return this.#toResult(ClusterError.from(thrown, 'unavailable'), refuse);
     }
+  }
+
+  #toResult(cause: ClusterError, refuse: (error: string) => SendResult): SendResult {
+    const [error, deferred] = [withoutCode(cause.message), readDeferred(cause)];
+    if (deferred !== undefined) return { kind: 'sent', pauseMs: 0, error, deferred };
+    if (isFinal(cause) && cause.code !== 'cancelled') return refuse(error);
+    if (cause.code !== 'cancelled') this.#monitor.retried(cause);
+    return { kind: 'failed', error, retryAfterMs: readRetryAfterMs(cause) };
   }
 }
 

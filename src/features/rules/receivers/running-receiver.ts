@@ -8,18 +8,21 @@ import { Alarm as Timer } from '../../../core/time/alarm.js';
 import { endsInTime } from '../../../core/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import { hasDirectory, readWholeInfo } from '../../devices/api/device-facts.js';
 import { findDisplayName } from '../../devices/api/display-name.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { Alarm } from '../api/rule-state.js';
 import { actionServicesOf } from '../cluster/action-services.js';
+import { ruleMetrics } from '../cluster/rule-metrics.js';
 import { toTenantServices } from '../cluster/tenant-rules.js';
-import { readRetryAfterMs } from '../steps/retry-after.js';
+import { chatBytesMax } from '../steps/notify-steps.js';
+import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { compareAlarms } from './compare-alarms.js';
 import { alarmsToText, alarmsToTitle, cutText } from './alarm-text.js';
-import { type Batch, keyOf, type SendResult } from './machine/message-queue.js';
+import { type Batch, keyOf, type SendResult, sortByUrgency } from './machine/message-queue.js';
 import type { ReceiverSettings } from './receiver-settings.js';
-import { type Notice, sendNotice } from './send-notice.js';
+import { bytesMaxOf, type Notice, sendNotice } from './send-notice.js';
 import { StoredQueue, type StoredQueueDeps } from './stored-queue.js';
 
 type Labels = Readonly<Record<string, string>>;
@@ -30,6 +33,7 @@ const compareMs = 300_000;
 const labelsMs = 3000;
 /** The further alarms of a message show only `product/id`, so that a storm of alarms does not load the directory. */
 const displayNamesMax = 50;
+const givenUp = 'mail for deferred addresses is given up';
 
 /** One receiver at this node, through all its versions. */
 export class RunningReceiver {
@@ -38,6 +42,7 @@ export class RunningReceiver {
   readonly #host: FeatureHost;
   readonly #name: string;
   readonly #compareTimer: Timer;
+  readonly #metrics: CounterMetrics;
 
   constructor(
     host: FeatureHost,
@@ -54,12 +59,17 @@ export class RunningReceiver {
       logger,
       concerns: concernsOf(host),
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
+      textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
+      expired: (count) => logger.warn(givenUp, { receiver: parts.name, count }),
       routing: {
         wants: (alarm) => this.#wants(alarm),
         waitMs: () => this.waitMs(),
         loaded: () => this.#compareTimer.set(clock.now() + firstCompareMs),
       },
     });
+    this.#metrics = new CounterMetrics(host.parts, () => [
+      ruleMetrics.receiverFailures.reading(this.queue.failures, { receiver: parts.name }),
+    ]);
   }
 
   waitMs(): number {
@@ -82,6 +92,7 @@ export class RunningReceiver {
 
   stop(isDeleted: boolean): Promise<void> {
     this.#compareTimer.stop();
+    this.#metrics.stop();
     return this.queue.stop(isDeleted);
   }
 
@@ -120,18 +131,26 @@ export class RunningReceiver {
   async #sendBatch(batch: Batch, cancel: CancelToken): Promise<SendResult> {
     const pauseMs = this.settings.groupIntervalMs;
     try {
-      const first = batch.messages.flatMap(({ alarm }) => alarm ?? []).slice(0, displayNamesMax);
-      const names = await Promise.all(first.map(async (alarm) => findDisplayName(await this.#readLabels(alarm))));
-      await this.#send(toNotice(toOwnName(this.#name), batch, names), cancel);
+      const first = sortByUrgency(batch.messages)
+        .flatMap(({ alarm }) => alarm ?? [])
+        .slice(0, displayNamesMax);
+      const labels = await Promise.all(first.map(async (alarm) => [alarm.id, await this.#readLabels(alarm)] as const));
+      await this.#send(toNotice(toOwnName(this.#name), batch, new Map(labels)), cancel);
       return { kind: 'sent', pauseMs };
     } catch (thrown) {
       const { code, message, ran } = ClusterError.from(thrown, 'unavailable');
       const error = withoutCode(message);
       // The other addresses of the mail have it, and must not get it again and again.
-      if (code === 'rejected' && ran === true) return { kind: 'sent', pauseMs, error };
+      if (code === 'rejected' && ran === true) return { kind: 'sent', pauseMs, error, deferred: readDeferred(thrown) };
+      if (code === 'rejected' && batch.messages[0]?.to !== undefined) return this.#refuse(error);
       // A refusal is not final either, because somebody can correct the receiver.
       return { kind: code === 'too-large' ? code : 'failed', error, retryAfterMs: readRetryAfterMs(thrown) };
     }
+  }
+
+  #refuse(error: string): SendResult {
+    this.#host.parts.logger.warn(givenUp, { receiver: this.#name, error });
+    return { kind: 'refused', error };
   }
 
   #send(notice: Notice, cancel: CancelToken): Promise<void> {
@@ -143,17 +162,29 @@ export class RunningReceiver {
 }
 
 /** A batch has either changes of alarms, or texts of steps. */
-function toNotice(receiver: string, { messages }: Batch, displayNames: readonly (string | undefined)[]): Notice {
+function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<string, Labels | undefined>): Notice {
   const id = hashId(messages.map((message) => `${keyOf(message)} ${message.atMs}`).join());
   const alarms = messages.flatMap(({ alarm }) => (alarm ? { ...alarm, rule: toOwnName(alarm.rule) } : []));
-  const texts = messages.flatMap(({ content }) => content?.text ?? []);
+  const to = messages[0]?.to;
+  const texts = sortByUrgency(messages).flatMap(({ content }) => content?.text ?? []);
   if (texts.length === 0) {
-    const named = alarms.map((alarm, at) => ({ ...alarm, displayName: displayNames[at] }));
-    return { id, receiver, alarms, title: alarmsToTitle(named), toText: (bytesMax) => alarmsToText(named, bytesMax) };
+    const named = alarms.map((alarm) => ({
+      ...alarm,
+      displayName: findDisplayName(labels.get(alarm.id)),
+      site: labels.get(alarm.id)?.['site'],
+    }));
+    return {
+      id,
+      receiver,
+      to,
+      alarms,
+      title: alarmsToTitle(named),
+      toText: (bytesMax) => alarmsToText(named, bytesMax),
+    };
   }
   const text = texts.join('\n');
   const title = cutText(text.replaceAll(/\s+/g, ' ').trim(), 200);
-  return { id, receiver, alarms, title, toText: (bytesMax) => cutText(text, bytesMax) };
+  return { id, receiver, to, alarms, title, toText: (bytesMax) => cutText(text, bytesMax) };
 }
 
 function hashId(text: string): string {

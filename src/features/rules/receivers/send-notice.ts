@@ -18,6 +18,8 @@ export interface Notice {
   /** The same in each attempt with the same content. */
   readonly id: string;
   readonly receiver: string;
+  /** A mail goes only to those of its addresses that are in this list. */
+  readonly to?: readonly string[] | undefined;
   readonly title: string;
   readonly alarms: readonly Alarm[];
   toText(bytesMax: number): string;
@@ -46,6 +48,9 @@ const robot: Omit<Form, 'bytesMax'> = {
   isTaken: (answer) => /"errcode"\s*:\s*"?0\b/.test(typeof answer === 'string' ? answer : toJson(answer)),
 };
 
+/** Each block adds about 70 bytes to a card, so further lines share the last one. */
+const teamsBlocksMax = 100;
+
 /** Texts hold values of devices, so no form lets them become a link with another name, or call a whole channel. */
 const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
   webhook: { bytesMax: 4000, toBody: (text, { receiver, title, alarms }) => ({ receiver, title, text, alarms }) },
@@ -60,8 +65,11 @@ const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
     // A whole request may have 28 KB.
     bytesMax: 8000,
     toBody: (text) => {
-      const block = { type: 'TextBlock', wrap: true, text: text.replaceAll('](', '] (').replaceAll('\n', '\n\n') };
-      const content = { type: 'AdaptiveCard', version: '1.2', body: [block] };
+      const lines = text.split('\n');
+      const parts = [...lines.slice(0, teamsBlocksMax), lines.slice(teamsBlocksMax).join('\n')].filter(Boolean);
+      // A `TextBlock` would be read as Markdown.
+      const body = parts.map((part) => ({ type: 'RichTextBlock', inlines: [{ type: 'TextRun', text: part }] }));
+      const content = { type: 'AdaptiveCard', version: '1.2', body };
       const card = { contentType: 'application/vnd.microsoft.card.adaptive', contentUrl: null, content };
       return { type: 'message', attachments: [card] };
     },
@@ -73,10 +81,20 @@ const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
     isTaken: (answer) => readField(answer, 'ok') === true,
   },
   dingtalk: { ...robot, bytesMax: 4000 },
-  wecom: { ...robot, bytesMax: 2048 },
+  wecom: {
+    ...robot,
+    bytesMax: 2048,
+    // `<@name>` is a mention, and has no escape. Its replacement has the same length, so the text still fits.
+    toBody: (text, ...rest) => robot.toBody(text.replaceAll(/<(@[^<>]*)>/g, '($1)').replaceAll('<@', '(@'), ...rest),
+  },
 };
 
 const mailBytesMax = 500_000;
+
+/** The longest text of a message, in bytes of UTF-8. */
+export function bytesMaxOf(type: ReceiverType): number {
+  return type === 'mail' ? mailBytesMax : forms[type].bytesMax;
+}
 
 /** Makes one attempt. Rejects with `too-large` if a smaller notice may pass. No error shows a secret. */
 export async function sendNotice(settings: ReceiverSettings, notice: Notice, deps: SendDeps): Promise<void> {
@@ -86,7 +104,9 @@ export async function sendNotice(settings: ReceiverSettings, notice: Notice, dep
   const address = await secrets.resolve(addressOf(settings));
   const tls = await readTls(settings, services);
   if (type !== 'mail') return post(settings, notice, deps, { url: address, form: forms[type], secrets, ...tls });
-  const { from, to, user, password } = must(settings.mail, 'the fields of mail');
+  const { from, to: all, user, password } = must(settings.mail, 'the fields of mail');
+  const to = all.filter((one) => notice.to?.includes(one) !== false);
+  if (to.length === 0) return undefined;
   const login = {
     user: user && (await secrets.resolve(user)),
     password: password && (await secrets.resolve(password)),
@@ -142,14 +162,14 @@ function signForDingTalk(url: string, secret: string, { secrets, clock }: SendDe
 async function readTls({ tls }: ReceiverSettings, services: RuleServices): Promise<{ tls?: ConnectTls }> {
   if (tls === undefined) return {};
   const read: Record<string, string> = {};
-  for (const name of [...pemFields, 'passphrase'] as const) {
+  for (const name of [...pemFields, 'passphrase', 'servername'] as const) {
     const given = tls[name];
     if (given === undefined) continue;
     read[name] = await new UsedSecrets(services).resolve(given);
     // Another text would be taken for a path, and a receiver may read only its secrets.
-    if (name !== 'passphrase' && !isPem(read[name])) {
+    if (name !== 'passphrase' && name !== 'servername' && !isPem(read[name])) {
       throw new ClusterError('invalid-options', `tls.${name} is no PEM text`);
     }
   }
-  return { tls: read };
+  return { tls: { ...read, ...(tls.verify !== undefined && { rejectUnauthorized: tls.verify }) } };
 }

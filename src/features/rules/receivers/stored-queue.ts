@@ -49,8 +49,10 @@ export interface StoredQueueDeps {
   readonly placement: Pick<Placement, 'join' | 'call'> | undefined;
   readonly capacity: { bytes: number } | undefined;
   isSuspended(): boolean;
-  /** Messages with `untilMs` were given up. */
-  expired?(count: number): void;
+  /** Messages with `untilMs`, or for deferred addresses, were given up. */
+  expired(count: number): void;
+  /** See `MessageQueue.takeDue`. */
+  textShares?(): number;
   /** Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
   /** Only a receiver sends the changes of alarms themselves. `wants` never rejects. */
@@ -154,6 +156,11 @@ export class StoredQueue {
 
   async summarize(): Promise<QueueSummary> {
     return readList<[QueueSummary]>(this.#deps.codec, await this.#ask(['summary'], questionMs))[0];
+  }
+
+  /** Failed attempts in a row. Only the owner counts them. */
+  get failures(): number {
+    return this.#machine?.summarize().failures ?? 0;
   }
 
   /** Only at the owner: says so if sending keeps failing. */
@@ -325,7 +332,7 @@ export class StoredQueue {
     if (this.own === undefined || this.#deps.isSuspended()) return this.#look(standbyMs);
     if (clock.now() < this.#closedUntilMs) return this.#timer.set(this.#closedUntilMs);
     const machine = this.#open();
-    const { batches, nextMs } = machine.takeDue(clock.now());
+    const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.textShares?.());
     this.#timer.set(nextMs);
     this.#writeOutcomes();
     for (const batch of batches) void this.#send(machine, batch);
@@ -340,8 +347,8 @@ export class StoredQueue {
     }
     const wasFailing = this.findTrouble() !== undefined;
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
-    const { expired, outdated } = machine.finish(batch, result, clock.now(), wallMs);
-    if (expired > 0) this.#deps.expired?.(expired);
+    const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
+    if (expired > 0) this.#deps.expired(expired);
     if (outdated > 0) logger.warn(leftOut, { [kind]: name, count: outdated });
     const trouble = this.findTrouble();
     if (!wasFailing && trouble !== undefined) logger.warn('messages do not reach people', { [kind]: name, trouble });
@@ -350,6 +357,14 @@ export class StoredQueue {
     }
     this.#writeOutcomes();
     this.#look();
+  }
+
+  /** The copies for deferred addresses must leave capacity for new alarms. */
+  #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
+    if (result.kind !== 'sent' || result.deferred === undefined) return result;
+    if ((this.#deps.capacity?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
+    this.#deps.expired(messages.length);
+    return { ...result, deferred: undefined };
   }
 
   /** The error is left out, because a viewer of the status may have no right to read rules. */

@@ -2,8 +2,8 @@ import { type ClusterError, readField } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import type { RuleContext, RuleMessage } from '../api.js';
 
-/** Sends a stored text. Resolves with 0, or with the time after which the limit of the step may be open. */
-type SendAgain = (event: RuleMessage, text: string, limitKey: string) => Promise<number>;
+/** Sends a stored text, with `to` only to those addresses of its mail. Resolves with 0, or with the time after which the limit of the step may be open. */
+type SendAgain = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
 
 /** A running step `notify`. */
 export interface Sender {

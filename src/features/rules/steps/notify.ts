@@ -10,6 +10,7 @@ import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash 
 import { AlarmMessages, findDelay, isLimitOfAlarm } from './alarm-messages.js';
 import { readHttpTarget, sendRequest } from './http.js';
 import { RepeatLimit } from './repeat-limit.js';
+import { readDeferred } from './retry-after.js';
 import { findActionId, hasRetry, isFinal, servicesOf } from './step-parts.js';
 import { readStepTls } from './step-tls.js';
 import { UsedSecrets } from './used-secrets.js';
@@ -46,7 +47,12 @@ export const notify: RuleStep<NotifySettings> = {
 
 /** Where the texts of a step go. */
 interface Target {
-  readonly send: (context: RuleContext, message: RuleMessage, text: string) => Promise<unknown>;
+  readonly send: (
+    context: RuleContext,
+    message: RuleMessage,
+    text: string,
+    only?: readonly string[],
+  ) => Promise<unknown>;
   /** Differs for messages that go to different people. It gets the text only if that may be joined with others. */
   readonly addressOf: (message: RuleMessage, text: string | undefined) => string;
   /** The length up to which texts are joined. */
@@ -83,7 +89,8 @@ class NotifyStep implements RuleNode {
       ...hashes,
       path,
       name: typeof name === 'string' ? name : undefined,
-      send: (event, text, key) => this.#withinLimit(key, async () => void (await settings.send(context, event, text))),
+      send: (event, text, key, to) =>
+        this.#withinLimit(key, async () => void (await settings.send(context, event, text, to))),
       needs: (variable) => ['key', 'item', 'alarm'].includes(variable) || sending.includes(variable),
     });
   }
@@ -122,8 +129,10 @@ class NotifyStep implements RuleNode {
       () => this.#messages?.sent(given, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
-        const isLast = isFinal(error) || readField(this.#context, 'attempts') === 1;
-        if (isLast || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
+        // `retry` would send a mail to all its addresses again, so only the queue repeats it for the deferred ones.
+        const isLast =
+          (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
+        if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
         throw thrown;
       },
     );
@@ -189,7 +198,7 @@ function readMail(field: FileField, outer: NotifyMap): Target {
   const to = fields.required('to').items(expectedOf(mailFields.shape.to)).map(readAddress);
   const [subject, timeoutMs] = [outer.get('subject'), outer.get('timeoutMs')];
   const tls = readStepTls(outer.optional('tls'));
-  const send: Target['send'] = async (context, message, text) => {
+  const send: Target['send'] = async (context, message, text, only) => {
     const services = servicesOf(context);
     const secrets = new UsedSecrets(services);
     const mail = {
@@ -198,9 +207,10 @@ function readMail(field: FileField, outer: NotifyMap): Target {
       password: password && (await secrets.resolve(password.piecesOf(message))),
       ...(await tls(message, secrets)),
       from: from(message),
-      to: to.map((address) => address(message)),
+      to: to.map((address) => address(message)).filter((address) => only?.includes(address) !== false),
       subject: (subject?.(message) ?? text).replaceAll(/\s+/g, ' ').trim().slice(0, 200),
     };
+    if (mail.to.length === 0) return;
     await services.sendMail({ ...mail, text, timeoutMs, id: findActionId(context, message) }, context.cancel);
   };
   return { send, addressOf: (message) => to.map((address) => address(message)).join(), bytesMax: mailBytesMax };

@@ -16,3 +16,9 @@ export function readRetryAfterMs(error: unknown): number {
   const pauseMs = readField(readField(error, 'details'), 'retryAfterMs');
   return typeof pauseMs === 'number' ? pauseMs : 0;
 }
+
+/** The addresses for which a mail server has answered "try later", while it took the mail for others. */
+export function readDeferred(error: unknown): readonly string[] | undefined {
+  const deferred = readField(readField(error, 'details'), 'deferred');
+  return Array.isArray(deferred) && deferred.length > 0 ? deferred.map(String) : undefined;
+}

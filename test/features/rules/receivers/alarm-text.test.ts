@@ -24,6 +24,19 @@ describe('the text about alarms', () => {
     );
   });
 
+  it('begins the subject and each line with the reason, and keeps what select has chosen', () => {
+    const alarm = {
+      ...alarmOf('k1', { reason: 'wet is true', value: { floor: 2 } }),
+      displayName: 'Cellar',
+      site: 'north',
+    };
+    assert.equal(alarmsToTitle([alarm]), 'Cellar, north: wet is true - leak raised (major)');
+    assert.match(
+      alarmsToText([alarm, alarmOf('k2')], 2048),
+      /\n- Cellar \(k1\), north: wet is true, \{"floor":2\}, raised /,
+    );
+  });
+
   it('counts what it cannot name, and still names the few alarms with another change', () => {
     const cleared = alarmOf('dry', { change: 'cleared', active: false });
     const alarms = [cleared, ...Array.from({ length: 300 }, (_, at) => alarmOf(`漏水${at}`))];

@@ -3,6 +3,8 @@ import { actionServicesOf } from '../../../../src/features/rules/cluster/action-
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
 import { receiversOf } from '../../../../src/features/rules/receivers/node-receivers.js';
+import type { Metrics } from '../../../../src/io/metrics/api.js';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.js';
 
@@ -26,13 +28,35 @@ describe('a receiver', () => {
     assert.match(textsOf(site).join(), /^gateway raised \(critical\): g1\n.*\nleak raised \(warning\): 300 alarms\n/);
   });
 
-  it('names a device by its display name', async () => {
+  it('begins with the name and site of a device and with what is wrong, also after a short alarm', async () => {
     const site = await ReceiverSite.start();
-    const rule = "{ kind: rule, name: full, from: '/device/tank/{id}/level', each: id, alarm: { raise: value > 0 } }";
-    await site.apply(receiverOf('ops'), rule);
-    await site.plant.settle(site.plant.node('a').devices.put('tank/n', { displayName: 'North tank' }));
-    await site.send('/device/tank/n/level', 1, 20_000);
-    assert.match(textsOf(site).join(), /^full raised \(warning\): North tank \(tank\/n\)/);
+    const topic = '/device/tank/n/message/property/report';
+    await site.apply(
+      receiverOf('ops'),
+      '{ kind: product, name: tank, properties: { level: { type: number, title: Level, unit: l } } }',
+      `{ kind: rule, name: full, from: '${topic.replace('/n/', '/{id}/')}', each: id, alarm: { raise: value.properties.level > 900 } }`,
+    );
+    await site.plant.settle(site.plant.node('a').devices.put('tank/n', { labels: { name: 'Tank 2', site: 'north' } }));
+    await site.send(topic, { properties: { level: 1200 } });
+    assert.match(alarmToLine((await site.list())[0] ?? assert.fail()), /Z {2}Level is 1,200 l, above 900\n/);
+    await site.send(topic, { properties: { level: 80 } }, 20_000);
+    assert.match(
+      textsOf(site).join(),
+      /^Tank 2, north: Level was 1,200 l, above 900, now 80 l\nfull cleared: tank\/n, raised \S+, was warning$/,
+    );
+  });
+
+  it('has its failures in a metric until a message arrives @slow', async () => {
+    const values = new Map<string, number>();
+    const gauge: Metrics['gauge'] = (name) => ({ set: (value) => void values.set(name, value) });
+    const site = await ReceiverSite.start(['a'], 1, { metrics: { ...noMetrics, gauge } });
+    await site.apply(receiverOf('ops'), ruleOf('leak'));
+    site.answer = () => 404;
+    await site.send('/leak/k', 1, 20_000);
+    assert.equal(values.get('scalebus_receiver_failures'), 2);
+    site.answer = () => 200;
+    await site.plant.pass(20_000);
+    assert.equal(values.get('scalebus_receiver_failures'), 0);
   });
 
   it('works as the guide shows @slow', async () => {

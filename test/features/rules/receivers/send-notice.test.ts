@@ -51,13 +51,34 @@ describe('the forms of receivers', () => {
     assert.deepEqual(body, { text: 'a &lt;b&gt; &amp; [c](d)\ne', mrkdwn: false });
   });
 
-  it('give Teams an adaptive card without links', async () => {
+  it('give Teams an adaptive card without Markdown', async () => {
     const { body } = await send(`teams: { ${url} }`, { status: 202, body: '' });
     const [{ contentType, content }] = body.attachments;
     assert.deepEqual(
-      [body.type, contentType, content.type, content.body[0].text],
-      ['message', 'application/vnd.microsoft.card.adaptive', 'AdaptiveCard', 'a <b> & [c] (d)\n\ne'],
+      [body.type, contentType, content.type, content.body],
+      [
+        'message',
+        'application/vnd.microsoft.card.adaptive',
+        'AdaptiveCard',
+        ['a <b> & [c](d)', 'e'].map((text) => ({ type: 'RichTextBlock', inlines: [{ type: 'TextRun', text }] })),
+      ],
     );
+  });
+
+  it('keep a card with many lines within the 28 KB of Teams', async () => {
+    const { request } = await send(`teams: { ${url} }`, ok(''), '"\n'.repeat(4000));
+    assert.ok(String(request?.body).length < 28_000);
+  });
+
+  it('mention nobody in WeCom', async () => {
+    const { body } = await send(`wecom: { ${url} }`, ok({ errcode: 0 }), 'a <@ann> <@<@ben>>');
+    assert.equal(body.text.content, 'a (@ann) (@(@ben)>');
+  });
+
+  it('take the name of a certificate, or accept each one', async () => {
+    const source =
+      "mail: { server: 'smtp://m.test', from: a@m.test, to: b@m.test }\ntls: { servername: relay, verify: false }";
+    assert.deepEqual((await send(source, ok(''))).mail?.tls, { servername: 'relay', rejectUnauthorized: false });
   });
 
   it('call sendMessage of Telegram', async () => {

@@ -33,7 +33,7 @@ export function startWebServer(statuses: number[]): Promise<KeepingServer<KeptRe
 }
 
 /** Keeps all lines, and refuses the receiver `nobody`. It may offer an extension that it does not have. */
-export function startMailServer(extension = 'test'): Promise<KeepingServer<string>> {
+export function startMailServer(extension = 'test', confirm?: () => Promise<unknown>): Promise<KeepingServer<string>> {
   const got: string[] = [];
   const answers: Record<string, string> = {
     EHLO: `250-test\r\n250-${extension}\r\n250 AUTH PLAIN`,
@@ -51,7 +51,9 @@ export function startMailServer(extension = 'test'): Promise<KeepingServer<strin
         got.push(line);
         if (isData && line !== '.') return;
         isData = line === 'DATA';
-        socket.write(`${line.includes('<nobody@') ? '550 unknown' : (answers[line.slice(0, 4)] ?? '250 ok')}\r\n`);
+        if (line === '.' && confirm !== undefined) void confirm().then(() => socket.write('250 ok\r\n'));
+        else if (line.includes('<later@')) socket.write('450 try later\r\n');
+        else socket.write(`${line.includes('<nobody@') ? '550 unknown' : (answers[line.slice(0, 4)] ?? '250 ok')}\r\n`);
       });
   });
   return listen(server, got);

@@ -1,6 +1,8 @@
+import { hashText } from '../../../../core/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
-import type { Alarm, AlarmDelivery } from '../../api/rule-state.js';
+import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
+import { dayMs } from '../../machine/window-calendar.js';
 
 /** A message for people, while it waits and for some time afterwards. */
 export interface QueuedMessage {
@@ -10,7 +12,7 @@ export interface QueuedMessage {
   readonly line: string;
   /** The messages of a group are sent together, and fail together. */
   readonly group: string;
-  /** How much of one sending it fills. With 1 it is sent alone. */
+  /** How much of one sending it fills. With 1 it is sent alone, unless `takeDue` allows more. */
   readonly share: number;
   /** Of two messages in a line, the later one stays. */
   readonly atMs: number;
@@ -19,6 +21,10 @@ export interface QueuedMessage {
   readonly untilMs?: number | undefined;
   /** A text whose alarm has begun or ended while it waited for its turn. */
   readonly isOutdated?: boolean;
+  /** The severity of the alarm of such a text. */
+  readonly severity?: AlarmSeverity | undefined;
+  /** The mail goes only to these addresses, because the others have it. */
+  readonly to?: readonly string[] | undefined;
   /** Only while it waits. */
   readonly content?: StepContent | undefined;
   /** Missing while it waits. */
@@ -57,9 +63,14 @@ export interface Batch {
   readonly messages: readonly QueuedMessage[];
 }
 
-/** What became of a batch. `held`: a limit allowed no attempt. `refused`: no attempt follows. */
+/** What became of a batch. `held`: a limit allowed no attempt. `refused`: no attempt follows. `deferred`: the addresses of a mail that need another one. */
 export type SendResult =
-  | { readonly kind: 'sent'; readonly pauseMs: number; readonly error?: string | undefined }
+  | {
+      readonly kind: 'sent';
+      readonly pauseMs: number;
+      readonly error?: string | undefined;
+      readonly deferred?: readonly string[] | undefined;
+    }
   | { readonly kind: 'held'; readonly pauseMs: number }
   | { readonly kind: 'failed' | 'too-large' | 'refused'; readonly error: string; readonly retryAfterMs?: number };
 
@@ -82,7 +93,7 @@ interface Group {
   dueMs: number;
   /** The keys of the batch that is on its way. */
   sending: ReadonlySet<string> | undefined;
-  /** The sum of shares that a batch may have. It falls if the server finds a batch too large. */
+  /** Limits the sum of shares in a batch, once the server has found one too large. */
   capacity: number;
   failures: number;
   error: string | undefined;
@@ -94,6 +105,16 @@ export const sendPauses: Backoff = { backoffMs: 5000, backoffMaxMs: 120_000 };
 const sendingMax = 16;
 /** The end of an alarm is remembered this long, because the next owner of its key may repeat the raise. */
 const endedMs = 600_000;
+/** Ends the line of the copy of a message for deferred addresses. */
+const deferredMark = ' deferred';
+const ranks: Readonly<Record<AlarmSeverity | 'ended', number>> = {
+  critical: 0,
+  major: 1,
+  minor: 2,
+  warning: 3,
+  info: 4,
+  ended: 5,
+};
 const noLosses: Losses = { expired: 0, outdated: 0 };
 
 /** The place of the messages about an alarm. */
@@ -104,6 +125,21 @@ export function placeOf({ rule, key }: Pick<Alarm, 'rule' | 'key'>): string {
 /** The key of the record of a message. */
 export function keyOf({ place, line }: QueuedMessage): string {
   return `${line}\n${place}`;
+}
+
+/** The most urgent first. The messages about one alarm keep their order, and a text without an alarm counts as a warning. */
+export function sortByUrgency(messages: readonly QueuedMessage[]): readonly QueuedMessage[] {
+  const byPlace = new Map<string, number>();
+  for (const { place, alarm, severity = 'warning' } of messages) {
+    const rank = ranks[alarm?.active === false ? 'ended' : (alarm?.severity ?? severity)];
+    byPlace.set(place, Math.min(rank, byPlace.get(place) ?? rank));
+  }
+  return messages.toSorted((left, right) => (byPlace.get(left.place) ?? 0) - (byPlace.get(right.place) ?? 0));
+}
+
+/** A mail for some of its addresses. It has a group of its own, so that a full mailbox delays nobody else. */
+export function narrowTo(message: QueuedMessage, to: readonly string[]): QueuedMessage {
+  return { ...message, to, group: `${message.group} to ${hashText(to.join()) >>> 0}` };
 }
 
 /** Decides which messages wait, and when they are sent. Times with `nowMs` are monotonic. It calls `store` for each change of a record. */
@@ -159,12 +195,11 @@ export class MessageQueue {
       if (known.isOutdated === true) continue;
       if (known.line === '' || known.atMs >= alarm.atMs || known.alarm?.active === alarm.active) continue;
       const group = known.outcome === undefined ? this.#groups.get(known.group) : undefined;
-      const isKept = keepsDue && group?.failures === 0 && !this.#isOnItsWay(known);
+      const isKept = keepsDue && this.#awaitsTurn(known, group);
       if (group !== undefined && group.failures > 0) missedCount += 1;
       this.delete(known);
       if (!isKept) continue;
-      // In a line of its own, the next text of its step does not replace it. Without its alarm, the record goes as soon as it is sent.
-      const kept = { ...known, line: `${known.line} outdated`, alarm: undefined, isOutdated: true };
+      const kept = toOutdated(known);
       this.#replace(this.find(kept.place, kept.line), kept, nowMs, 0);
     }
     return missedCount;
@@ -175,8 +210,8 @@ export class MessageQueue {
     this.#store(keyOf(message), undefined);
   }
 
-  /** The batches whose time has come, and the time of the next one. The caller MUST give each to `finish`. */
-  takeDue(nowMs: number): { readonly batches: readonly Batch[]; readonly nextMs: number } {
+  /** The batches whose time has come, and the time of the next one. The caller MUST give each to `finish`. `textShares` is the size of a batch of texts. */
+  takeDue(nowMs: number, textShares: number = 1): { readonly batches: readonly Batch[]; readonly nextMs: number } {
     const batches: Batch[] = [];
     let nextMs = Infinity;
     // A copy, because a group that had its turn goes to the end.
@@ -185,7 +220,7 @@ export class MessageQueue {
       const hasWork = group.waiting.size + group.failures > 0;
       if (group.dueMs > nowMs) nextMs = Math.min(nextMs, hasWork ? group.dueMs : Infinity);
       else if (group.waiting.size === 0) this.#groups.delete(name);
-      else if (this.#sendingCount < sendingMax) batches.push(this.#begin(name, group));
+      else if (this.#sendingCount < sendingMax) batches.push(this.#begin(name, group, textShares));
     }
     for (const [message, untilMs] of this.#ended) {
       if (untilMs > nowMs) break;
@@ -204,11 +239,12 @@ export class MessageQueue {
       const isSent = result.kind === 'sent';
       const failures = group.failures + (isSent ? 0 : 1);
       const outcome = { state: isSent ? 'sent' : 'failed', failures, error: result.error ?? group.error } as const;
-      for (const sent of messages) {
-        if (this.find(sent.place, sent.line) !== sent) continue;
+      const current = messages.filter((sent) => this.find(sent.place, sent.line) === sent);
+      for (const sent of current) {
         this.#replace(sent, { ...sent, outcome, sentMs: isSent ? wallMs : sent.sentMs }, nowMs, 0);
       }
       [group.failures, group.error, group.dueMs] = [0, undefined, nowMs + (isSent ? result.pauseMs : 0)];
+      this.#defer(current, result, nowMs, wallMs);
     } else {
       if (result.kind === 'too-large') group.capacity = messages.reduce((sum, { share }) => sum + share, 0) / 2;
       else moveToEnd(group, messages);
@@ -254,18 +290,34 @@ export class MessageQueue {
     return losses;
   }
 
+  /** The copies expire, or an address that is deferred for ever would fill the queue of all. */
+  #defer(messages: readonly QueuedMessage[], result: SendResult, nowMs: number, wallMs: number): void {
+    if (result.kind !== 'sent' || result.deferred === undefined) return;
+    for (const sent of messages) {
+      const line = sent.to === undefined ? sent.line + deferredMark : sent.line;
+      const message = { ...narrowTo(sent, result.deferred), line, untilMs: sent.untilMs ?? wallMs + dayMs };
+      const known = this.find(message.place, line);
+      if (known !== undefined) this.delete(known);
+      this.add({ message, waitMs: sendPauses.backoffMs, error: result.error }, nowMs);
+    }
+  }
+
+  /** A newer message makes the copy for deferred addresses obsolete. */
+  #dropDeferred({ place, line, outcome }: QueuedMessage): void {
+    const copy = outcome?.state === 'sent' ? this.find(place, line + deferredMark) : undefined;
+    if (copy !== undefined) this.delete(copy);
+  }
+
+  #awaitsTurn(message: QueuedMessage, group: Group | undefined): boolean {
+    return group?.failures === 0 && message.to === undefined && !this.#isOnItsWay(message);
+  }
+
   #isOnItsWay(message: QueuedMessage): boolean {
     return this.#groups.get(message.group)?.sending?.has(keyOf(message)) === true;
   }
 
-  #begin(name: string, group: Group): Batch {
-    const messages: QueuedMessage[] = [];
-    let filled = 0;
-    for (const message of group.waiting.values()) {
-      filled += message.share;
-      if (filled > group.capacity && messages.length > 0) break;
-      messages.push(message);
-    }
+  #begin(name: string, group: Group, textShares: number): Batch {
+    const messages = chooseBatch(group, textShares);
     group.sending = new Set(messages.map((message) => keyOf(message)));
     this.#sendingCount += 1;
     this.#groups.delete(name);
@@ -275,6 +327,7 @@ export class MessageQueue {
 
   #replace(known: QueuedMessage | undefined, given: QueuedMessage, nowMs: number, waitMs: number): void {
     const message = given.outcome === undefined ? given : { ...given, content: undefined };
+    this.#dropDeferred(message);
     // Nobody asks what became of a message that is about no alarm.
     if (message.outcome !== undefined && message.alarm === undefined) return known && this.delete(known);
     // A newer message takes over the wait of its group, or an alarm that keeps changing would never be sent.
@@ -309,6 +362,34 @@ export class MessageQueue {
 /** The outcome of a message has the time of that message. Only the changes of an alarm never share a time. */
 function isNew({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
   return atMs === known.atMs ? outcome !== undefined || alarm === undefined : atMs > known.atMs;
+}
+
+/** In a line of its own, the next text of its step does not replace it. Without its alarm, the record goes as soon as it is sent. */
+function toOutdated({ alarm, ...message }: QueuedMessage): QueuedMessage {
+  return { ...message, line: `${message.line} outdated`, severity: alarm?.severity, isOutdated: true };
+}
+
+/** Those that fit into one sending, in their order. */
+function chooseBatch({ waiting, capacity, failures }: Group, textShares: number): readonly QueuedMessage[] {
+  const [first] = waiting.values();
+  const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : textShares);
+  // The single messages of a step leave without a pause, and after a failure `moveToEnd` has chosen their order.
+  if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0))
+    return fill(waiting.values(), sharesMax);
+  const all = [...waiting.values()];
+  const chosen = new Set(fill(sortByUrgency(all), sharesMax));
+  return all.filter((message) => chosen.has(message));
+}
+
+function fill(candidates: Iterable<QueuedMessage>, sharesMax: number): readonly QueuedMessage[] {
+  const messages: QueuedMessage[] = [];
+  let filled = 0;
+  for (const message of candidates) {
+    filled += message.share;
+    if (filled > sharesMax && messages.length > 0) break;
+    messages.push(message);
+  }
+  return messages;
 }
 
 function noteAttempt(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: number): void {
@@ -349,5 +430,12 @@ function toDelivery(
 }
 
 function createGroup(): Group {
-  return { waiting: new Map(), dueMs: -Infinity, sending: undefined, capacity: 1, failures: 0, error: undefined };
+  return {
+    waiting: new Map(),
+    dueMs: -Infinity,
+    sending: undefined,
+    capacity: Infinity,
+    failures: 0,
+    error: undefined,
+  };
 }

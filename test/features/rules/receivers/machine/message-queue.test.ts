@@ -36,6 +36,30 @@ describe('a queue of messages', () => {
     assert.equal(take()[0]?.messages[0]?.atMs, 2);
   });
 
+  it('fills a batch with the most urgent messages', () => {
+    const textOf = (place: string, more: Partial<QueuedMessage> = {}): QueuedMessage =>
+      messageOf(1, true, { place, content: { text: place }, ...more });
+    const { queue } = start(textOf('a'), textOf('b'), textOf('smoke', { alarm: undefined, severity: 'critical' }));
+    assert.deepEqual(
+      queue.takeDue(0, 2).batches[0]?.messages.map(({ place }) => place),
+      ['a', 'smoke'],
+    );
+  });
+
+  it('retries ever fewer deferred addresses, also at a new owner, for a day', () => {
+    const first = start(messageOf(1, true));
+    first.queue.finish(first.take()[0] ?? assert.fail(), { ...sent, deferred: ['a', 'b'] }, 0, 0);
+    const { queue, take } = start();
+    for (const record of first.records.values()) queue.adopt(record, 0);
+    queue.finish(take(5000)[0] ?? assert.fail(), { ...sent, deferred: ['b'] }, 5000, 5000);
+    const [last = assert.fail()] = take(10_000);
+    assert.deepEqual(
+      last.messages.map(({ to }) => to),
+      [['b']],
+    );
+    assert.equal(queue.finish(last, { kind: 'failed', error: '450' }, 10_000, 86_400_000).expired, 1);
+  });
+
   it('gives up an old message only when an attempt fails', () => {
     const { queue, take } = start(messageOf(1, true, { untilMs: 100 }));
     const failAt = (nowMs: number, wallMs: number): number =>
