@@ -4,6 +4,13 @@ export interface Span {
   readonly toMs: number;
 }
 
+/** An active alarm in the chart of its property. */
+export interface AlarmMark {
+  readonly rule: string;
+  readonly raisedMs: number;
+  readonly limit: number | undefined;
+}
+
 /** One value for each time of its chart; `null` where there is none. */
 export interface Line {
   readonly name: string;

@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import uPlot from 'uplot';
 import { readingToText, timeToText, toVisible } from '../data/format.js';
 import { Text } from './basics.js';
-import { findDots, findValueAt, type Lines, type Span, toDrawn } from './chart-lines.js';
+import { type AlarmMark, findDots, findValueAt, type Lines, type Span, toDrawn } from './chart-lines.js';
 
 /** What a plot draws. */
 export interface PlotProps {
@@ -15,6 +15,9 @@ export interface PlotProps {
   readonly showsSums?: boolean;
   /** @defaultValue from the first time to the last */
   readonly span?: Span | undefined;
+  /** The times in which values may be missing. They are shaded. */
+  readonly gaps?: readonly Span[];
+  readonly alarms?: readonly AlarmMark[];
   /** With it, the pointer can mark a range. */
   readonly onZoom?: (span: Span) => void;
   /** With it, the plot takes the focus. `keys` says which keys work. */
@@ -27,7 +30,7 @@ const colours = 8;
 
 /** Lines on a canvas. The legend is ours, so that names stay text and the keyboard reaches it. */
 export function Plot(props: PlotProps): VNode {
-  const { title, data, unit, keyboard, showsSums = false } = props;
+  const { title, data, unit, keyboard, showsSums = false, gaps = [], alarms = [] } = props;
   const [cursor, onCursor] = useState<number>();
   const [hidden, setHidden] = useState<readonly string[]>([]);
   const { timesMs, drawn } = useMemo(() => toDrawn(data), [data]);
@@ -68,6 +71,17 @@ export function Plot(props: PlotProps): VNode {
             </button>
           );
         })}
+        {alarms.map(({ rule, raisedMs, limit }, at) => (
+          <span key={at}>
+            <i class="alarm-mark" /> <Text of={rule} /> since {timeToText(raisedMs)}
+            {limit !== undefined && `, limit ${withUnit(limit)}`}
+          </span>
+        ))}
+        {gaps.length > 0 && (
+          <span>
+            <i class="gap-mark" /> gap
+          </span>
+        )}
         <span class="muted">{cursor === undefined ? what : timeToText(timesMs[cursor])}</span>
       </div>
     </>
@@ -98,7 +112,7 @@ function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivEleme
     for (const [at, { name }] of data.lines.entries()) {
       plot.current?.setSeries(at + 1, { show: !hidden.includes(name) });
     }
-  }, [theme, drawn, hidden, span?.fromMs, span?.toMs]);
+  }, [theme, drawn, hidden, span?.fromMs, span?.toMs, JSON.stringify([now.gaps, now.alarms])]);
   useLayoutEffect(() => {
     const own = box.current;
     // A key can lead to a range without values. The focus then stays near.
@@ -157,6 +171,7 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
     if (width <= 4) return;
     latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
   };
+  const tones = { gap: axis.stroke, alarm: colourOf(box, 'bad') };
   const options: uPlot.Options = {
     ...sizeOf(box),
     ms: 1,
@@ -166,16 +181,48 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
     cursor: { y: false, drag: { x: onZoom !== undefined, y: false, setScale: false } },
     scales: {
       x: { range: () => findTimeRange(latest.current) },
-      y: { range: (_plot, low, high) => findValueRange(low, high, isFromZero) },
+      y: { range: (_plot, low, high) => findValueRange(low, high, latest.current) },
     },
     axes: [
       { ...axis, size: 28, space: 80, values: (_plot, ticks) => timesToTexts(ticks) },
       { ...axis, size: 56, space: 32, values: (plot, ticks) => toValueTexts(plot, ticks) },
     ],
     series: [{}, ...series],
-    hooks: { setSelect: [zoom], setCursor: [({ cursor }) => latest.current.onCursor(cursor.idx ?? undefined)] },
+    hooks: {
+      drawAxes: [(plot) => drawMarks(plot, latest.current, tones)],
+      setSelect: [zoom],
+      setCursor: [({ cursor }) => latest.current.onCursor(cursor.idx ?? undefined)],
+    },
   };
   return new uPlot(options, [timesMs, ...drawn], box);
+}
+
+/** Draws behind the lines. A gap of a second stays visible in a month. */
+function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: Latest, tones: Record<'gap' | 'alarm', string>): void {
+  const { ctx } = plot;
+  const { left, top, width, height } = plot.bbox;
+  const toX = (ms: number): number => plot.valToPos(ms, 'x', true);
+  const shade = (fromX: number, toRight: number, alpha: number): void => {
+    ctx.globalAlpha = alpha;
+    ctx.fillRect(fromX, top, Math.max(toRight - fromX, 2 * uPlot.pxRatio), height);
+  };
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(left, top, width, height);
+  ctx.clip();
+  ctx.fillStyle = tones.gap;
+  for (const { fromMs, toMs } of gaps) shade(toX(fromMs), toX(toMs), 0.25);
+  ctx.fillStyle = ctx.strokeStyle = tones.alarm;
+  ctx.lineWidth = uPlot.pxRatio;
+  ctx.setLineDash([6 * uPlot.pxRatio, 4 * uPlot.pxRatio]);
+  for (const { raisedMs, limit } of alarms) {
+    shade(toX(raisedMs), left + width, 0.08);
+    shade(toX(raisedMs) - uPlot.pxRatio, toX(raisedMs), 1);
+    if (limit === undefined) continue;
+    const y = plot.valToPos(limit, 'y', true);
+    ctx.stroke(new Path2D(`M${left} ${y}h${width}`));
+  }
+  ctx.restore();
 }
 
 function findTimeRange({ span, timesMs }: Latest): [number, number] {
@@ -184,9 +231,14 @@ function findTimeRange({ span, timesMs }: Latest): [number, number] {
 }
 
 /** Without a visible value, uPlot gives `null`. */
-function findValueRange(low: number | null, high: number | null, isFromZero: boolean): uPlot.Range.MinMax {
-  if (low === null || high === null || (low === 0 && high === 0)) return [0, 1];
-  return uPlot.rangeNum(isFromZero ? Math.min(0, low) : low, high, 0.1, true);
+function findValueRange(
+  low: number | null,
+  high: number | null,
+  { isFromZero = false, alarms = [] }: Latest,
+): uPlot.Range.MinMax {
+  const limits = alarms.flatMap(({ limit }) => limit ?? []);
+  if (low === null || high === null || [low, high, ...limits].every((one) => one === 0)) return [0, 1];
+  return uPlot.rangeNum(Math.min(isFromZero ? 0 : low, low, ...limits), Math.max(high, ...limits), 0.1, true);
 }
 
 const dayMs = 86_400_000;

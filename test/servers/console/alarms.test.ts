@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Locator } from 'playwright-core';
+import { loadDevices } from '../../../src/features/devices/api/directory.js';
+import { gapsToNotes } from '../../../src/features/history/embedded/machine/gap-notes.js';
 import type { PastResult } from '../../../src/features/rules/trial/past-answers.js';
 import type { ClusterNode } from '../../../src/index.js';
 import { type Client, Consoles, key } from '../../integration/console/console-fixture.js';
@@ -13,7 +15,7 @@ import { type ConsoleTab, openConsoleTab } from './console-tab.js';
 const from = 'from: /device/boiler/{device}/message/property/report';
 const hot = `kind: rule\nname: hot\n${from}\neach: device\nalarm: { raise: value.properties.heat > 80, severity: critical }\n`;
 const plant = `
-{ kind: product, name: boiler, properties: { heat: { type: number, title: Heat, unit: °C } } }
+{ kind: product, name: boiler, properties: { flow: { type: number, title: Flow, unit: l/min }, heat: { type: number, title: Heat, unit: °C } } }
 ---
 { kind: history, name: plant }
 ---
@@ -85,7 +87,12 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
     for (const [device, heats] of Object.entries(readings)) {
       await node.devices.put(`boiler/${device}`, { labels: { site: 'north', name: `Boiler ${device}` } });
       for (const [index, heat] of heats.entries()) {
-        const value = { product: 'boiler', device, timeMs: Date.now() - (5 - index) * hourMs, properties: { heat } };
+        const value = {
+          product: 'boiler',
+          device,
+          timeMs: Date.now() - (5 - index) * hourMs,
+          properties: { flow: 12, heat },
+        };
         node.bus.publish(`/device/boiler/${device}/message/property/report`, value);
       }
     }
@@ -101,7 +108,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
 
   inPage('begins the Overview with where and what, and marks the devices', async () => {
     await tab.open('overview');
-    await tab.row('Active alarms', /hot.*Boiler b1boiler\/b1, site=north.*Heat 95 °C/).waitFor();
+    await tab.row('Active alarms', /hot.*Boiler b1boiler\/b1, site=north.*Heat is 95 °C, above 80/).waitFor();
     assert.equal(await tab.page.locator('.figures dt, main h2').first().innerText(), 'Active alarms');
     await tab.look('overview-alarms');
     await tab.lookOnPhone('overview-alarms');
@@ -110,6 +117,42 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
       await tab.row('Devices', 'boiler/b1').getByRole('link', { name: 'critical' }).waitFor();
       assert.doesNotMatch(await tab.row('Devices', 'boiler/b3').innerText(), /critical/);
     }
+  });
+
+  inPage('begins the page of a device with its alarm, its values and the chart of the cause', async () => {
+    const gap = { fromMs: Date.now() - 9 * hourMs, toMs: Date.now() - 8 * hourMs, reason: 'not-recorded' } as const;
+    await tab.page.route('**/readings/query?*', async (route) => {
+      const answer: object = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...answer, notes: gapsToNotes([gap], gap) } });
+    });
+    const link = { clientId: 'b1', remote: 'test', command: () => Promise.resolve(), drop: () => undefined };
+    const latest = { properties: { flow: 12, heat: 95 }, timeMs: Date.now(), isPartial: false, order: undefined };
+    (await loadDevices(node)).host.attach({ product: 'boiler', id: 'b1' }, link).keep(latest);
+    await tab.open('devices?device=boiler/b1&from=24h');
+    await tab.page.locator('.device-head').getByText('1 alarm').waitFor();
+    await tab.page
+      .locator('.history-charts .card')
+      .first()
+      .getByText(/hot since .*, limit 80 °C/)
+      .waitFor();
+    await tab.see('The history has a gap in this range.');
+    await tab.look('device-alarm');
+    await tab.page.setViewportSize({ width: 390, height: 800 });
+    const box = await tab.page.locator('.device-now').getByText('95 °C').boundingBox();
+    assert.ok(box !== null && box.y + box.height < 600);
+    await tab.lookOnPhone('device-alarm');
+    await tab.page.unrouteAll({ behavior: 'wait' });
+  });
+
+  inPage('keeps the buttons of the alarms of a site in view', async () => {
+    const labels = { site: 'north', name: 'Boiler b2', building: 'old brewery, second basement', vendor: 'Kesselwerk' };
+    await node.devices.put('boiler/b2', { labels });
+    await tab.open('sites?site=north');
+    await tab.row('Active alarms', 'old brewery').waitFor();
+    await tab.look('site-alarms');
+    const isCut =
+      '[...document.querySelectorAll(".active-alarms .table")].map((one) => one.scrollWidth > one.clientWidth)';
+    assert.deepEqual(await tab.page.evaluate(isCut), [false]);
   });
 
   inPage('shows who was told and what failed, and acknowledges several alarms', async () => {
@@ -142,7 +185,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
     await field('Value (°C)').fill('90');
     await tab.button('Run over the history').click();
     await tab.see('0 added, 1 removed, 0 changed, 1 same');
-    await tab.row('Alarms that differ', /removed.*boiler\/b2.*Heat 85 °C/).waitFor();
+    await tab.row('Alarms that differ', /removed.*boiler\/b2.*Heat is 85 °C/).waitFor();
     await tab.page.getByRole('img', { name: 'Alarms of each version: last value 1, 2' }).waitFor();
     await tab.page.getByRole('img', { name: 'Heat (°C): last value 95 °C, 20 °C' }).waitFor();
     await tab.look('history-trial');
@@ -180,7 +223,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
 
   inPage('offers accounts and a tenant only what they may do, and asks for nothing else', async () => {
     await logInAs('cleo');
-    await tab.row('Active alarms', /boiler\/b1.*heat 95/).waitFor();
+    await tab.row('Active alarms', /boiler\/b1.*Heat is 95/).waitFor();
     await tab.settle();
     assert.equal(await tab.page.getByRole('checkbox').count(), 0);
     await tab.open('alarms?show=receivers');

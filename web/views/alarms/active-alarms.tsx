@@ -9,7 +9,7 @@ import { Action, type FormValues } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { runOnEach } from '../devices/run-on-each.js';
 import { compareUrgency, findDevice, useLabels, useModels } from './alarm-facts.js';
-import { AlarmValue, RuleLink, Subject } from './alarm-parts.js';
+import { AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 import { MuteAlarm } from './mutes.js';
 
 const fields = [{ name: 'note', label: 'Note' }];
@@ -31,7 +31,7 @@ export function ActiveAlarms({
   const findLabels = useLabels(session, hasDevices ? alarms.map(findDevice) : []);
   const maySelect = hasDevices && session.manage.includes('alarms') && alarms.length > 1;
   return (
-    <div class={maySelect ? 'selectable-rows' : undefined}>
+    <div class={maySelect ? 'active-alarms selectable-rows' : 'active-alarms'}>
       <Notice
         tone="warn"
         text={partial ? 'Alarms may be missing, because a node cannot be reached or has lost its state.' : ''}
@@ -63,17 +63,17 @@ export function ActiveAlarms({
               />
             ),
           ],
-          ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
           [
-            alarms.some(({ deliveries }) => deliveries !== undefined) ? 'Value and messages' : 'Value',
+            alarms.some(({ deliveries }) => deliveries !== undefined) ? 'Reason and messages' : 'Reason',
             (alarm) => (
               <>
-                <AlarmValue of={alarm.value} product={findModel(findDevice(alarm))} />
+                <AlarmReason of={alarm} product={findModel(findDevice(alarm))} />
                 <Deliveries alarm={alarm} />
               </>
             ),
             'wide',
           ],
+          ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
           ['Acknowledged', (alarm) => <Handling alarm={alarm} />],
           session.manage.includes('alarms') && [
             'Actions',

@@ -11,6 +11,7 @@ export interface Episode {
   /** The highest that it had. */
   readonly severity: string;
   readonly raisedMs: number;
+  readonly reason?: string;
   /** That of its first entry, because the one at its end is the good value. */
   readonly value: unknown;
   /** The entries begin with its raise. */
@@ -34,6 +35,7 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
       device: device || undefined,
       severity,
       raisedMs,
+      ...(textOf(entry, 'reason') !== '' && { reason: textOf(entry, 'reason') }),
       value: readField(entry, 'value'),
       hasRaise: textOf(entry, 'change') === 'raised',
       handling: [],

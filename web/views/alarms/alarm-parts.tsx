@@ -1,7 +1,12 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { findValueText } from '../../../src/features/rules/api/alarm-value.js';
+import {
+  addsToReason,
+  type AlarmCause,
+  findReasonText,
+  findValueText,
+} from '../../../src/features/rules/api/alarm-value.js';
 import { hasFields } from '../../../src/core/value-paths.js';
 import { toVisible } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
@@ -61,8 +66,25 @@ export function Subject({
   );
 }
 
+/** Why an alarm was raised, and its value if that says more. */
+export function AlarmReason({ of, product }: { of: AlarmCause; product?: ProductModel | undefined }): VNode {
+  const reason = findReasonText(of);
+  return (
+    <>
+      {reason !== undefined && (
+        <p>
+          <b>
+            <Text of={reason} max={400} />
+          </b>
+        </p>
+      )}
+      {addsToReason(of) && <AlarmValue of={of.value} product={product} />}
+    </>
+  );
+}
+
 /** The value of an alarm. Of a report or a total only the properties matter, and only they have the units of the product. */
-export function AlarmValue({ of, product }: { of: unknown; product?: ProductModel | undefined }): VNode {
+function AlarmValue({ of, product }: { of: unknown; product?: ProductModel | undefined }): VNode {
   const isReport = hasFields(of) && 'properties' in of && ('device' in of || 'timeMs' in of);
   const value = isReport ? of['properties'] : of;
   const fields = Object.entries(hasFields(value) ? value : {}).map(([name, one]) => {

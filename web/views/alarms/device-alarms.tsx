@@ -1,16 +1,23 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
+import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
+import type { Loaded } from '../../data/api.js';
 import { linkTo } from '../../data/place.js';
 import { Card, Show } from '../../ui/basics.js';
 import { ActiveAlarms } from './active-alarms.js';
 
 /** The active alarms on the page of a device. It shows nothing to a session that may not see alarms. */
-export function DeviceAlarms({ device, session }: { device: string; session: SessionInfo }): VNode | null {
+export function DeviceAlarms({
+  device,
+  loaded,
+  session,
+}: {
+  device: string;
+  loaded: Loaded<AlarmPage>;
+  session: SessionInfo;
+}): VNode | null {
   const mayView = session.view.includes('alarms');
   const hasRules = session.modules.includes('alarms');
-  const loaded = useApi(mayView && hasRules ? address('alarms', { device }) : undefined, 5000);
   if (!mayView) return null;
   const past = (
     <a class="button" href={linkTo('alarms', { show: 'past', device, from: '7d' })}>

@@ -6,13 +6,14 @@ import { durationToText, timeToText } from '../../data/format.js';
 import { linkTo, parameter } from '../../data/place.js';
 import { Badge, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
+import { HistoryNotes } from '../history/history-notes.js';
 import { findHistory, joinNames } from '../history/history-series.js';
 import { NoHistory } from '../history/no-history.js';
 import { RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
 import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
 import { useLabels, useModels } from './alarm-facts.js';
-import { type AlarmFilter, AlarmValue, RuleLink, Subject } from './alarm-parts.js';
+import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 
 const usual = '24h';
 const changesMax = 500;
@@ -56,7 +57,7 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
       <Show of={loaded}>
         {({ items, next, notes = [] }) => (
           <>
-            <Notice tone="warn" text={notes.join('\n')} />
+            <HistoryNotes notes={notes} />
             <Notice
               tone="info"
               text={next && `This page ends at ${timeToText(items.at(-1)?.timeMs)}. Later alarms are on the next page.`}
@@ -77,9 +78,15 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
                     <Subject device={one.device} name={one.key} labels={findLabels(one.device)} session={session} />
                   ),
                 ],
+                [
+                  'Reason',
+                  (one) => (
+                    <AlarmReason of={{ ...one, active: one.endedMs === undefined }} product={findModel(one.device)} />
+                  ),
+                  'wide',
+                ],
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
                 ['Ended', (one) => <End of={one} isKnown={range.to === '' && next === undefined} />],
-                ['Value', (one) => <AlarmValue of={one.value} product={findModel(one.device)} />, 'wide'],
                 ['Handling', ({ handling }) => handling.join('; '), 'wide'],
                 ['Readings', (one) => one.device && <a href={toChartLink(one.device, one)}>Chart</a>, 'right'],
               ]}

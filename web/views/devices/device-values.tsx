@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
+import { type Loaded, post, useApi } from '../../data/api.js';
 import { timeToText, toVisible } from '../../data/format.js';
 import { Card, Notice, Show, Text, Value } from '../../ui/basics.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
@@ -19,9 +19,18 @@ export interface DeviceProps {
   readonly mayChange: boolean;
 }
 
+interface LatestValues {
+  readonly properties: Readonly<Record<string, unknown>>;
+  readonly timesMs: Readonly<Record<string, number>>;
+}
+
 /** The properties of a device in the order of its model, reported beside wanted. */
-export function Values({ info: { device, wanted }, product, mayChange }: DeviceProps): VNode {
-  const values = useApi(address('devices/read', { device }), 2000);
+export function Values({
+  info: { device, wanted },
+  product,
+  mayChange,
+  values,
+}: DeviceProps & { values: Loaded<LatestValues> }): VNode {
   const own = useApi(wanted && address('devices/wanted', { target: device }), 5000).data;
   const isOwn = (name: string): boolean => findOwn(own?.[0]?.values, name) !== undefined;
   const modelOf = (name: string): ValueModel | undefined => findOwn(product?.properties, name);

@@ -9,10 +9,12 @@ import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
 import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { canRead } from '../../data/session.js';
 import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
+import { compareUrgency } from '../alarms/alarm-facts.js';
 import { changeDevice, isKnownDevice } from './change-device.js';
 import { Commands } from './device-commands.js';
 import { Connect } from './device-connect.js';
@@ -24,6 +26,7 @@ import { Chips, Facts, Opener, StateBadge, Tick } from './parts.js';
 
 const DeviceAlarms = lazy(async () => (await import('../alarms/device-alarms.js')).DeviceAlarms);
 const DeviceHistory = lazy(async () => (await import('../history/device-history.js')).DeviceHistory);
+const DeviceNow = lazy(async () => (await import('./device-now.js')).DeviceNow);
 const DeviceRecords = lazy(async () => (await import('../history/device-records.js')).DeviceRecords);
 
 /** One device, as its model describes it. */
@@ -37,6 +40,10 @@ export function Device({
   session: SessionInfo;
 }): VNode {
   const loaded = useApi(address('devices/get', { device }), 2000);
+  // A device that the session may not see causes one refusal, and not three.
+  const values = useApi(loaded.data && address('devices/read', { device }), 2000);
+  const active = useApi(loaded.data && canRead(session, 'alarms') ? address('alarms', { device }) : undefined, 5000);
+  const alarms = active.data?.alarms.toSorted(compareUrgency) ?? [];
   useEffect(() => () => freshPassword.clear(), []);
   return (
     <>
@@ -49,7 +56,7 @@ export function Device({
           const isNew = info.node === undefined || freshPassword.has(device);
           const connect = <Connect key="connect" info={info} product={product} session={session} />;
           return [
-            <Head key="head" info={info} product={product} mayChange={mayChange} />,
+            <Head key="head" alarmCount={alarms.length} info={info} product={product} mayChange={mayChange} />,
             <Notice
               key="unknown"
               tone="warn"
@@ -60,10 +67,17 @@ export function Device({
               tone="warn"
               text={info.refused && `Refused at ${timeToText(info.refused.timeMs)}: ${info.refused.why}`}
             />,
+            <DeviceNow
+              key="now"
+              device={device}
+              product={product}
+              alarms={alarms}
+              properties={values.data?.properties}
+            />,
             isNew && connect,
-            <DeviceHistory key="history" device={device} />,
-            <DeviceAlarms key="alarms" device={device} session={session} />,
-            <Values key="values" info={info} product={product} mayChange={mayChange} />,
+            <DeviceHistory key="history" device={device} alarms={alarms} />,
+            <DeviceAlarms key="alarms" device={device} loaded={active} session={session} />,
+            <Values key="values" values={values} info={info} product={product} mayChange={mayChange} />,
             <Commands key="commands" info={info} product={product} mayChange={mayChange} />,
             <Card key="facts" title="Details">
               <DeviceFacts info={info} product={product} />
@@ -85,7 +99,7 @@ function linkToList(): string {
 }
 
 /** It is short, so that the charts are in view. */
-function Head({ info, product, mayChange }: DeviceProps): VNode {
+function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCount: number }): VNode {
   const name = findDisplayName(info.labels);
   return (
     <section class="top device-head">
@@ -99,6 +113,7 @@ function Head({ info, product, mayChange }: DeviceProps): VNode {
           </span>
         )}
         <StateBadge of={info} />
+        {alarmCount > 0 && <span class="badge bad">{alarmCount === 1 ? '1 alarm' : `${alarmCount} alarms`}</span>}
       </div>
       <div class="row">{mayChange && <Tools info={info} product={product} />}</div>
     </section>

@@ -1,10 +1,11 @@
 import type { VNode } from 'preact';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { linkTo, parameter } from '../../data/place.js';
 import { HistoryCharts } from './history-charts.js';
 import { joinNames } from './history-series.js';
 
 /** The charts on the page of a device. They use the parameters `from`, `to`, `every`, `aggregate` and `properties` of the address. */
-export function DeviceHistory({ device }: { device: string }): VNode {
+export function DeviceHistory({ device, alarms }: { device: string; alarms: readonly Alarm[] }): VNode {
   const kept = Object.fromEntries(
     ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
   );
@@ -13,5 +14,5 @@ export function DeviceHistory({ device }: { device: string }): VNode {
       Compare with other devices
     </a>
   );
-  return <HistoryCharts key={device} devices={[device]} tools={compare} />;
+  return <HistoryCharts key={device} devices={[device]} alarms={alarms} tools={compare} />;
 }

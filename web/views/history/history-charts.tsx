@@ -2,6 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useId, useMemo } from 'preact/hooks';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import { toVisible } from '../../data/format.js';
@@ -9,7 +10,9 @@ import { linkWith, parameter } from '../../data/place.js';
 import { useLoad } from '../../data/use-load.js';
 import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';
+import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from './chart-marks.js';
 import { ExportHistory } from './export-history.js';
+import { HistoryNotes } from './history-notes.js';
 import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
 import { type HistoryWish, loadHistory, type ShownHistory } from './load-history.js';
 import { NoHistory } from './no-history.js';
@@ -64,14 +67,16 @@ const none: readonly ProductModel[] = [];
 /** The charts of some devices, with all that chooses what they show. `children` begin its card. */
 export function HistoryCharts({
   devices,
+  alarms = [],
   tools,
   children,
 }: {
   devices: readonly string[];
+  alarms?: readonly Alarm[];
   tools?: ComponentChildren;
   children?: ComponentChildren;
 }): VNode {
-  const wish = readWish(devices);
+  const wish = { ...readWish(devices), first: listAlarmed(alarms) };
   const everyMs = wish.to !== '' ? 0 : (findLengthMs(wish.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
   const loaded = useLoad(JSON.stringify(wish), () => loadHistory(wish), everyMs);
   const products = useApi(address('products'), 60_000).data ?? none;
@@ -102,7 +107,7 @@ export function HistoryCharts({
           aria-busy={loaded.isStale ? true : undefined}
           onKeyDown={(event) => event.target === event.currentTarget && keyboard.onKey(event)}
         >
-          <Show of={loaded}>{(data) => <Charts shown={data} products={products} />}</Show>
+          <Show of={loaded}>{(data) => <Charts shown={data} alarms={alarms} products={products} />}</Show>
         </div>
       )}
     </>
@@ -207,14 +212,22 @@ export function Chip({ name, colour, remove }: { name: string; colour?: number; 
   );
 }
 
-function Charts({ shown, products }: { shown: ShownHistory; products: readonly ProductModel[] }): VNode {
+function Charts({
+  shown,
+  alarms,
+  products,
+}: {
+  shown: ShownHistory;
+  alarms: readonly Alarm[];
+  products: readonly ProductModel[];
+}): VNode {
   const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
-  const charts = useMemo(() => seriesToCharts(series, products, wish), [shown, products]);
+  const charts = useMemo(() => putFirst(seriesToCharts(series, products, wish), wish.first), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];
   const isCut = known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
   return (
     <>
-      <Notice tone="warn" text={notes.join('\n')} />
+      <HistoryNotes notes={notes} />
       <Notice
         tone="info"
         text={
@@ -241,7 +254,7 @@ function Charts({ shown, products }: { shown: ShownHistory; products: readonly P
       ) : (
         <>
           <div class="columns">
-            {charts.map(({ key, title, unit, data }) => (
+            {charts.map(({ key, property, title, unit, data }) => (
               <LinesChart
                 key={key}
                 title={unit === undefined ? title : `${title} (${unit})`}
@@ -249,6 +262,8 @@ function Charts({ shown, products }: { shown: ShownHistory; products: readonly P
                 unit={unit}
                 data={data}
                 span={span}
+                gaps={splitNotes(notes).gaps}
+                alarms={alarmsToMarks(alarms, property, wish.aggregate)}
                 keyboard={keyboard}
                 onZoom={(marked) => goToRange(spanToRange(marked))}
               />

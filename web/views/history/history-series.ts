@@ -17,6 +17,7 @@ export interface Series {
 /** One property of all devices that have the same unit for it. */
 export interface PropertyChart {
   readonly key: string;
+  readonly property: string;
   readonly title: string;
   readonly unit: string | undefined;
   readonly data: Lines;
@@ -171,6 +172,7 @@ export function seriesToCharts(
   });
   return Array.from(groups, ([key, { title, unit, own }]) => ({
     key,
+    property: own[0]?.property ?? '',
     title,
     unit,
     data: joinLines(own.map(toLine).toSorted((left, right) => (left.colour ?? 0) - (right.colour ?? 0))),

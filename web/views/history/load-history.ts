@@ -3,6 +3,7 @@ import { address } from '../../data/addresses.js';
 import { get, messageOf } from '../../data/api.js';
 import { compareNames } from '../../data/format.js';
 import type { Span } from '../../ui/chart-lines.js';
+import { putFirst } from './chart-marks.js';
 import {
   addOlderSeries,
   answerToSeries,
@@ -19,6 +20,8 @@ export interface HistoryWish extends TimeRange {
   readonly devices: readonly string[];
   /** Without any, the first ones that have numbers. */
   readonly properties: readonly string[];
+  /** These come before the others. */
+  readonly first?: readonly string[];
   readonly aggregate: HistoryAggregate;
   /** Empty for the finest period that fits. */
   readonly every: string;
@@ -78,7 +81,7 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const streamed = others.flatMap(({ series }) => series);
   const byPath = new Map([...streamed, ...stored].map(({ device, property }) => [property, { device, property }]));
   const known = [...byPath.values()].toSorted((left, right) => compareNames(left.property, right.property));
-  const drawn = known
+  const drawn = putFirst(known, wish.first)
     .map(({ property }) => property)
     .filter((path) => wish.properties.length === 0 || isSelected(path, wish.properties))
     .slice(0, chartsMax);

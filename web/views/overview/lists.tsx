@@ -7,7 +7,7 @@ import { linkTo } from '../../data/place.js';
 import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
 import { Table } from '../../ui/table.js';
 import { compareUrgency, findDevice, useLabels, useModels } from '../alarms/alarm-facts.js';
-import { AlarmValue, Subject } from '../alarms/alarm-parts.js';
+import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
 import type { Backlog } from './backlog-rows.js';
 
 const rowsMax = 6;
@@ -58,7 +58,7 @@ export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; s
                       session={session}
                     />
                     <div>
-                      <AlarmValue of={alarm.value} product={findModel(findDevice(alarm))} />
+                      <AlarmReason of={alarm} product={findModel(findDevice(alarm))} />
                     </div>
                   </>
                 ),

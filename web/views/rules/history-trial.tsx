@@ -10,7 +10,7 @@ import { LinesChart } from '../../ui/chart.js';
 import { Action, Field, type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { useModels } from '../alarms/alarm-facts.js';
-import { AlarmValue, Subject } from '../alarms/alarm-parts.js';
+import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
 import { useStop } from '../devices/bulk-work.js';
 import { runToCharts } from './run-charts.js';
 
@@ -162,7 +162,7 @@ function Details({ run, text, session }: { run: PastRun; text: string; session: 
                   </>
                 ),
               ],
-              ['Value', ({ value, device }) => <AlarmValue of={value} product={findModel(device)} />, 'wide'],
+              ['Reason', (one) => <AlarmReason of={one} product={findModel(one.device)} />, 'wide'],
             ]}
           />
         </Card>

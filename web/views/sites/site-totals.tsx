@@ -3,11 +3,13 @@ import type { ProductModel } from '../../../src/features/devices/api/product.js'
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import { linkWith, parameter } from '../../data/place.js';
 import { useLoad } from '../../data/use-load.js';
-import { Card, Notice, Show } from '../../ui/basics.js';
+import { Card, Show } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';
 import { type Column, Table } from '../../ui/table.js';
 import { valueWithUnit } from '../devices/model-values.js';
 import { Select } from '../history/history-charts.js';
+import { HistoryNotes } from '../history/history-notes.js';
+import { splitNotes } from '../history/chart-marks.js';
 import { NoHistory } from '../history/no-history.js';
 import { goToRange, RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
@@ -44,7 +46,7 @@ export function SiteTotals({
         note="Over all devices of each product, in this range of time."
         tools={hasHistory && <RangeBar usual={usual} />}
       >
-        <Notice tone="warn" text={loaded.data?.notes.join('\n')} />
+        <HistoryNotes notes={loaded.data?.notes} />
         <Show of={loaded}>
           {() =>
             hasHistory || totals.length > 0 ? (
@@ -74,6 +76,7 @@ export function SiteTotals({
                 unit={unit}
                 data={data}
                 span={span}
+                gaps={splitNotes(loaded.data?.notes).gaps}
                 onZoom={(marked) => goToRange(spanToRange(marked))}
               />
             ))}

@@ -25,7 +25,7 @@ export function goneDaysToNotes(
   return [`${deleted}: only those that came since are there singly, and aggregates count each hour as a whole`];
 }
 
-/** What an answer for this range says about gaps. */
+/** What an answer for this range says about gaps. The console reads their times from these texts. */
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {
   const found = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);
   const notes = found.slice(-notesMax).map(({ fromMs, toMs, reason }) => {

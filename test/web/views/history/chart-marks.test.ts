@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { gapsToNotes } from '../../../../src/features/history/embedded/machine/gap-notes.js';
+import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from '../../../../web/views/history/chart-marks.js';
+
+describe('the marks in a chart', () => {
+  it('have the gaps that the history names in its notes', () => {
+    const all = Array.from(
+      { length: 12 },
+      (_, at) => ({ fromMs: at * 10, toMs: at * 10 + 5, reason: 'lost' }) as const,
+    );
+    const { gaps, unlisted, others } = splitNotes(['other', ...gapsToNotes(all, { fromMs: 0, toMs: 1000 })]);
+    assert.deepEqual(
+      [gaps[0], gaps.length, unlisted, others],
+      [{ fromMs: 20, toMs: 25, why: 'stored data was lost' }, 10, 2, ['other']],
+    );
+  });
+
+  it('put the property of an alarm first, and have its limit unless the chart shows sums', () => {
+    const alarms = [{ rule: 'air', raisedMs: 5, readings: [{ name: 'CO2', property: 'co2', value: 9, limit: 8 }] }];
+    assert.deepEqual(putFirst([{ property: 'a' }, { property: 'co2' }], listAlarmed(alarms)), [
+      { property: 'co2' },
+      { property: 'a' },
+    ]);
+    assert.deepEqual(alarmsToMarks(alarms, 'co2', 'mean'), [{ rule: 'air', raisedMs: 5, limit: 8 }]);
+    assert.deepEqual(alarmsToMarks(alarms, 'co2', 'sum'), [{ rule: 'air', raisedMs: 5, limit: undefined }]);
+    assert.deepEqual(alarmsToMarks(alarms, 'a', 'mean'), []);
+  });
+});

@@ -1,0 +1,65 @@
+import type { VNode } from 'preact';
+import { leavesOf } from '../../../src/core/value-paths.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
+import { timeToText } from '../../data/format.js';
+import { Badge, Text } from '../../ui/basics.js';
+import { listAlarmed, putFirst } from '../history/chart-marks.js';
+import { describeProperty } from '../history/history-series.js';
+import { findOwn, valueToText } from './model-values.js';
+
+/** Both fit the first screen of a phone. The cards below have all. */
+const [alarmsMax, valuesMax] = [3, 6];
+
+/** What is wrong with a device, and its latest values. `alarms` has the most urgent first. */
+export function DeviceNow({
+  device,
+  product,
+  alarms,
+  properties = {},
+}: {
+  device: string;
+  product: ProductModel | undefined;
+  alarms: readonly Alarm[];
+  properties: Readonly<Record<string, unknown>> | undefined;
+}): VNode {
+  const alarmed = listAlarmed(alarms);
+  const values = Object.keys({ ...product?.properties, ...properties })
+    .flatMap((name) => Array.from(leavesOf(name.replaceAll(/[.\\]/g, String.raw`\$&`), findOwn(properties, name))))
+    .flatMap(([property, value]) => (value === undefined || typeof value === 'object' ? [] : { property, value }));
+  return (
+    <>
+      {alarms.slice(0, alarmsMax).map((alarm) => (
+        <p key={alarm.id}>
+          <Badge of={alarm.severity} />{' '}
+          <b>
+            <Text of={findReasonText(alarm) ?? ''} />
+          </b>{' '}
+          <span class="muted">
+            <Text of={alarm.rule} />, since {timeToText(alarm.raisedMs)}
+          </span>
+        </p>
+      ))}
+      {values.length > 0 && (
+        <dl class="card device-now">
+          {putFirst(values, alarmed)
+            .slice(0, valuesMax)
+            .map(({ property, value }) => {
+              const { title, unit = '' } = describeProperty(product ? [product] : [], { device, property });
+              return (
+                <div key={property}>
+                  <dt>
+                    <Text of={title} max={60} />
+                  </dt>
+                  <dd class={alarmed.includes(property) ? 'losses' : undefined}>
+                    <Text of={`${valueToText(value, findOwn(product?.properties, property))} ${unit}`} max={40} />
+                  </dd>
+                </div>
+              );
+            })}
+        </dl>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,27 @@
+import type { VNode } from 'preact';
+import { timeToText } from '../../data/format.js';
+import { Notice } from '../../ui/basics.js';
+import { splitNotes } from './chart-marks.js';
+
+/** The notes of an answer of the history. Each restart leaves a gap, so the gaps are folded into one line. */
+export function HistoryNotes({ notes }: { notes: readonly string[] | undefined }): VNode {
+  const { gaps, unlisted, others } = splitNotes(notes);
+  const count = gaps.length + unlisted;
+  const hasLoss = gaps.some(({ why }) => why.includes('was lost'));
+  return (
+    <>
+      <Notice tone="warn" text={others.join('\n')} />
+      {count > 0 && (
+        <details class="history-gaps" open={hasLoss}>
+          <summary>The history has {count === 1 ? 'a gap' : `${count} gaps`} in this range.</summary>
+          {unlisted > 0 && <p>These are the last {gaps.length}. Choose an earlier range for the others.</p>}
+          {gaps.map(({ fromMs, toMs, why }, at) => (
+            <p key={at}>
+              {timeToText(fromMs)} to {timeToText(toMs)}: {why}
+            </p>
+          ))}
+        </details>
+      )}
+    </>
+  );
+}
