@@ -128,7 +128,8 @@ function calculate({ op, args }: ASTNode, message: RuleMessage): unknown {
 }
 
 function combine(op: string, left: unknown, right: unknown): unknown {
-  if (op === '==' || op === '!=')
+  if (op === '==' || op === '!=') {
     return isShort(left) && isShort(right) ? (left === right) === (op === '==') : undefined;
+  }
   return typeof left === 'number' && typeof right === 'number' ? numberOperators[op]?.(left, right) : undefined;
 }

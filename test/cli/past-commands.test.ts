@@ -30,7 +30,10 @@ describe('the commands that show what a change would do', () => {
         [82, 70, 90].map((t, at) => ({ device: 'p/a', timeMs: startMs + at * 60_000, properties: { t } })),
       );
       const tried = (await run(0, hot(85), 'rule try FILE --from 2h')).lines.join('\n');
-      assert.match(tried, /^- a {2}warning at \S+ for 1m\nr from .*: 3 events\nedited: in 3 = held 2 \+ out 1\n/);
+      assert.match(
+        tried,
+        /^- a {2}warning at \S+ for 1m {2}t is 82, above 80\nr from .*: 3 events\nedited: in 3 = held 2 \+ out 1\n/,
+      );
       assert.match(tried, /alarms: 0 added, 1 removed, 0 changed, 1 the same$/);
       const twice = `${head}select: { timeMs: value.timeMs, properties: { u: 2 * value.properties.t } }\nto: /history/p/{device}`;
       assert.match((await run(0, twice, 'rule fill FILE --from 2h')).lines.join('\n'), /history: 3, stored/);

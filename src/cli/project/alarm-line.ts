@@ -1,8 +1,11 @@
 import { readField } from '../../core/errors.js';
+import { escapeControls } from '../../core/log-text.js';
 
 /** What `dev` prints for an event below `/alarm`; `undefined` if it is no change of an alarm. */
 export function toAlarmLine(value: unknown): string | undefined {
   const names = ['rule', 'key', 'change', ...(readField(value, 'change') === 'severity' ? ['severity'] : [])];
   const words = names.map((name) => readField(value, name));
-  return words.every((word) => typeof word === 'string') ? `alarm ${words.join(' ')}` : undefined;
+  const reason = readField(value, 'change') === 'raised' ? readField(value, 'reason') : undefined;
+  const why = typeof reason === 'string' ? `: ${escapeControls(reason)}` : '';
+  return words.every((word) => typeof word === 'string') ? `alarm ${words.join(' ')}${why}` : undefined;
 }

@@ -158,9 +158,8 @@ export function createRuleKind(
         trouble,
         update: async (document) => {
           newest = document;
-          const next = ruleOf(document);
-          capacity.onRunning(document, next.heapBytes);
-          await started.runner.replace(next);
+          capacity.onRunning(document, ruleOf(document).heapBytes);
+          await started.runner.replace(ruleOf(document));
           await fit.update(document);
           mailFault = await findMailFault(findNotifySteps(document.texts));
         },
@@ -169,9 +168,8 @@ export function createRuleKind(
         stop: (reason) => {
           fit.stop();
           capacity.onStopped(newest);
-          return started
-            .stop(reason === 'removed' && !exists(`rule/${newest.name}`) ? 'deleted' : reason)
-            .finally(unwatch);
+          const isDeleted = reason === 'removed' && !exists(`rule/${newest.name}`);
+          return started.stop(isDeleted ? 'deleted' : reason).finally(unwatch);
         },
       };
     },

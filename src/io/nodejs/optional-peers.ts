@@ -135,8 +135,9 @@ export async function loadPeer<Name extends keyof Peers>(name: Name, user: strin
 
 /** Says what `loadPeer` would reject with. It does not load a package that is installed in a version that works. */
 export async function findPeerFault(name: keyof Peers, user: string): Promise<string | undefined> {
-  if (Object.entries(peers[name].versions).every(([part, range]) => isInRange(findVersion(part) ?? '0', range)))
+  if (Object.entries(peers[name].versions).every(([part, range]) => isInRange(findVersion(part) ?? '0', range))) {
     return undefined;
+  }
   const [result] = await Promise.allSettled([loadPeer(name, user)]);
   return result.status === 'rejected' ? withoutCode(errorText(result.reason)) : undefined;
 }

@@ -9,6 +9,10 @@ describe('the line of dev for an alarm', () => {
     assert.equal(toAlarmLine({ ...alarm, change: 'severity' }), 'alarm too-hot b1 severity critical');
   });
 
+  it('has the reason of a raise', () => {
+    assert.equal(toAlarmLine({ ...alarm, change: 'raised', reason: 't is 9' }), 'alarm too-hot b1 raised: t is 9');
+  });
+
   it('is missing for another event', () => {
     assert.deepEqual([alarm, null, 'text'].map(toAlarmLine), [undefined, undefined, undefined]);
   });

@@ -121,7 +121,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
 
   inPage('begins the page of a device with its alarm, its values and the chart of the cause', async () => {
     const gap = { fromMs: Date.now() - 9 * hourMs, toMs: Date.now() - 8 * hourMs, reason: 'not-recorded' } as const;
-    await tab.page.route('**/readings/query?*', async (route) => {
+    await tab.page.route(/readings\/query/, async (route) => {
       const answer: object = await (await route.fetch()).json();
       await route.fulfill({ json: { ...answer, notes: gapsToNotes([gap], gap) } });
     });

@@ -92,10 +92,11 @@ function createFindOrigin({ aggregates, total, expressions }: Explained): (path:
     const aggregate = aggregates.find(({ name }) => name === path.join());
     if (aggregate !== undefined) return ofAggregates.get(aggregate.name) ?? readAggregate(aggregate);
     const property = findProperty(path);
-    if (property === undefined)
+    if (property === undefined) {
       return {
         name: path.join('.').replaceAll(/(?<![\w.])value\.(?:properties\.)?|(?<=\bprevious\.)properties\./g, ''),
       };
+    }
     const name = property.join('.');
     if (path[0] === 'previous') return { name: `previous ${name}`, measured: property };
     return totals.has(name) ? { name, measured: totals.get(name) } : { measured: property, charted: property };

@@ -90,6 +90,7 @@ for (const [title, options, others] of [
         );
         const seen = entries.find(({ value }) => readField(value, 'change') === 'seen')?.value;
         assert.deepEqual([readField(seen, 'by'), readField(seen, 'note')], [user, 'on my way']);
+        assert.equal(readField(seen, 'reason'), 'heat is 95, above 90');
         const ofHall = await timeline(user, 'kind=alarm&name=hall');
         assert.deepEqual(new Set(ofHall.map(({ device }) => device)), new Set(['']));
       });

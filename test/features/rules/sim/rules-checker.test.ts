@@ -155,5 +155,15 @@ function outage(fromMs: number, untilMs: number, harm: Partial<Outage>): Outage 
 }
 
 function alarm(change: 'raised' | 'cleared', value: number): unknown {
-  return { id: 'x', rule: 'r', key: 'k', change, active: change === 'raised', seen: false, severity: 'warning', value };
+  return {
+    id: 'x',
+    rule: 'r',
+    key: 'k',
+    change,
+    active: change === 'raised',
+    seen: false,
+    severity: 'warning',
+    reason: 'silent for 1500 ms',
+    value,
+  };
 }

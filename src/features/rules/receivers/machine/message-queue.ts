@@ -374,8 +374,9 @@ function chooseBatch({ waiting, capacity, failures }: Group, textShares: number)
   const [first] = waiting.values();
   const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : textShares);
   // The single messages of a step leave without a pause, and after a failure `moveToEnd` has chosen their order.
-  if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0))
+  if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0)) {
     return fill(waiting.values(), sharesMax);
+  }
   const all = [...waiting.values()];
   const chosen = new Set(fill(sortByUrgency(all), sharesMax));
   return all.filter((message) => chosen.has(message));
