@@ -36,6 +36,7 @@ import type { NodeListeners } from './fleet-operations.js';
 import { wantedTag } from './operation-inputs.js';
 import { wishRole } from './wanted/wanted-gate.js';
 import { deviceMetrics } from './device-metrics.js';
+import { uptimeOf } from './api/uptime.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -43,6 +44,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
   const placement = await placementOf(node);
   const [ofBridge] = await node.loadExtensions(bridgeHistory);
+  checkUsable(node);
   const events: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
   const members = new Map<string, number>();
@@ -56,6 +58,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     self: node,
     products: productsOf(node),
     throttle: new WorkThrottle(clock),
+    uptime: uptimeOf(node),
     notes: historyNotesOf(node),
     hold: messageHoldOf(node),
     dataKeys,

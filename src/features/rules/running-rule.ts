@@ -311,6 +311,7 @@ export class RunningRule {
       holdsTaken,
       // A rule that is not strict goes on without the registry.
       hasBacklog: () => this.#sink !== undefined && (this.#sink.hasBacklog ?? (strict && this.rule.from.length > 0)),
+      openUptime: this.#host().openUptime,
       findTimeMs: (id: string) => this.#sink?.findTimeMs(id),
       outputScheduler: this.#gate?.outputScheduler,
     };
@@ -368,7 +369,13 @@ export class RunningRule {
     this.#present?.stop();
     if (keyed === undefined || host?.eachPresent === undefined) return;
     const parts = { keyed, rule, monitor, clock, logger, eachPresent: host.eachPresent, readReports: host.readReports };
-    this.#present = new PresentState({ ...parts, latest: this.#joins?.latest, facts: this.#facts }, this.#fetched);
+    const { alarm, isOfDevices } = rule.plan;
+    const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
+    if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
+    this.#present = new PresentState(
+      { ...parts, uptime, latest: this.#joins?.latest, facts: this.#facts },
+      this.#fetched,
+    );
   }
 
   #useTotal(): void {

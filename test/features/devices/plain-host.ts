@@ -38,6 +38,12 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
         isOnElsewhere: () => false,
       }),
       hold: {},
+      uptime: {
+        addGateway: () => () => undefined,
+        persist: () => undefined,
+        findDelayMs: () => 0,
+        awaitsDevices: () => false,
+      },
       onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },

@@ -8,6 +8,7 @@ import type { HistoryNotes } from '../api/history-notes.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { WorkThrottle } from './work-throttle.js';
+import type { Uptime } from '../api/uptime.js';
 
 /** What all parts of the directory on one node share. */
 export interface DirectoryContext {
@@ -17,6 +18,7 @@ export interface DirectoryContext {
   readonly logger: Logger;
   readonly products: Pick<Products, 'find' | 'changes'>;
   readonly throttle: WorkThrottle;
+  readonly uptime: Uptime;
   readonly notes: HistoryNotes;
   readonly hold: Pick<MessageHold, 'isUpdating'>;
   readonly dataKeys: DataKeys;

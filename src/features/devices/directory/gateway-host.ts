@@ -84,8 +84,9 @@ export class GatewayHost {
     }
     const gateway = { relay };
     this.#gateways.add(gateway);
+    const endUptime = this.#context.uptime.addGateway();
     return () => {
-      this.#gateways.delete(gateway);
+      if (this.#gateways.delete(gateway)) endUptime();
       if (this.#gateways.size === 0) for (const subscription of this.#subscriptions) subscription.stop();
     };
   }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import { KeyLimit } from '../../../core/time/rate-limit.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
+import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../core/clock.js';
 import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
@@ -33,8 +33,6 @@ export interface HeldDevice {
   isConnected: boolean;
   /** Another node has had it, and no client has brought it here. */
   readonly isAdopted?: true;
-  /** Only for an adopted device whose time was over already: when that was. */
-  readonly silentSinceMs?: number;
   session: number;
   /** See `ReportOrder`. It begins as the version with which the device has come. */
   connection: number;
@@ -140,26 +138,28 @@ export class HeldDevices {
   }
 
   /** Keeps a device of a node that is gone online for the rest of its time. It has no connection here, and no event says that it has come. */
-  adopt(name: string, { session = 0, version, untilMs = 0, sinceMs, clientId = '', via, topic }: Claim): void {
+  adopt(name: string, claim: Claim): void {
     if (this.#isStopped || this.find(name) !== undefined) return;
     const { clock } = this.#context;
-    const restMs = Math.max(0, untilMs - clock.wallMs());
+    const { session = 0, version, untilMs = 0, sinceMs, clientId = '', via, topic } = claim;
+    const heardMs = Math.min(claim.heardMs ?? version / 1000, untilMs, clock.wallMs());
+    const onlineForMs = untilMs - heardMs;
     const port: DevicePort = {
       clientId,
       remote: '',
       via: via === undefined ? undefined : nameToRef(via),
-      onlineForMs: restMs,
+      onlineForMs,
       topic,
       command: () => Promise.reject(new ClusterError('unavailable', `device ${name} has no connection at the moment`)),
       drop: () => undefined,
     };
     const held: HeldDevice = {
       ...this.#create(nameToRef(name), port, undefined),
-      onlineForMs: restMs,
-      quietMs: restMs,
+      onlineForMs,
+      quietMs: onlineForMs,
+      heardAt: toMonotonicMs(clock.now() + heardMs - clock.wallMs()),
       isConnected: false,
       isAdopted: true,
-      ...(restMs === 0 && { silentSinceMs: Math.max(sinceMs, untilMs) }),
       // A little older, because the other node may only be partitioned, and then keeps the device.
       session: session - 2,
       sinceMs,
@@ -321,17 +321,21 @@ export class HeldDevices {
     this.#change(held, 'online');
   }
 
-  #watchSilence(held: HeldDevice): void {
-    const { clock, throttle } = this.#context;
+  #watchSilence(held: HeldDevice, delayMs = 0): void {
+    const { clock, throttle, uptime } = this.#context;
     const { quietMs, heardAt } = held;
     if (quietMs === undefined) return;
+    if (held.onlineForMs !== undefined) uptime.persist();
     const check = (): void => {
       if (held.state === 'ended') return;
-      if (held.heardAt > heardAt) this.#watchSilence(held);
+      if (held.heardAt > heardAt) return this.#watchSilence(held);
+      const overdueMs = Math.max(0, clock.now() - heardAt - quietMs);
+      const lostMs = uptime.findDelayMs(quietMs, overdueMs);
+      if (lostMs > overdueMs) this.#watchSilence(held, lostMs);
       else if (held.onlineForMs === undefined) this.#change(held, 'silent');
       else this.#drop(held, 'silent');
     };
-    held.cancelTimer = clock.setTimer(after(heardAt, quietMs), () => void throttle.take(0.5).then(check));
+    held.cancelTimer = clock.setTimer(after(heardAt, quietMs + delayMs), () => void throttle.take(0.5).then(check));
   }
 
   /** The device stays connected, so `online` and `offline` say nothing. */
@@ -361,6 +365,7 @@ export class HeldDevices {
       edge,
       ...(onlineForMs !== undefined && {
         untilMs: Math.ceil(clock.wallMs() + held.renewAt + onlineForMs - clock.now()),
+        heardMs: Math.floor(clock.wallMs() + held.heardAt - clock.now()),
         topic: port.topic,
       }),
     };
@@ -390,9 +395,8 @@ export class HeldDevices {
     this.log(name, 'disconnected', reason);
     const ownState = reason === 'silent' ? 'silent' : 'offline';
     const facts = { state: edge === undefined ? ownState : 'unknown', reason, edge, via: parentOf(held) } as const;
-    const since = reason === 'silent' && held.silentSinceMs !== undefined && { sinceMs: held.silentSinceMs };
     // After a move the claim counts only if the other node fails before it has told the owner.
-    const version = this.release(name, { ...facts, ...since }, !finalReasons.has(reason));
+    const version = this.release(name, facts, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
     for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');

@@ -16,6 +16,8 @@ export interface Claim {
   readonly edge?: string | undefined;
   /** Only for a device that is online for a time after each message: that time is not over before this one. */
   readonly untilMs?: number | undefined;
+  /** With `untilMs`: when that time began. Outages of the cluster since then extend it. Earlier releases leave it out. */
+  readonly heardMs?: number | undefined;
   /** With `untilMs`: the topic of one of its messages. */
   readonly topic?: string | undefined;
   /** The node has a release without the directory; another node speaks for it. */

@@ -28,6 +28,7 @@ import { shared } from '../../shared/feature.js';
 import { toTenantDeps } from './tenant-rules.js';
 import { receiversOf } from '../receivers/node-receivers.js';
 import { ruleMetrics } from './rule-metrics.js';
+import { uptimeOf } from '../../devices/api/uptime.js';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
@@ -44,6 +45,7 @@ interface NodeRunners {
       RuleHost,
       | 'findRemovals'
       | 'openFacts'
+      | 'openUptime'
       | 'eachPresent'
       | 'readReports'
       | 'devices'
@@ -93,6 +95,7 @@ export async function startRunner(
       eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
+      openUptime: () => uptimeOf(node),
       notes: historyNotesOf(node),
       findModel: (product: string) => productsOf(node).find(product)?.model,
       logAtDevice: (device: string, text: string) =>

@@ -98,6 +98,9 @@ export class PlanReader {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
       ...judgeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
+      isOfDevices: itemsOf(find('from')?.node).some((node) =>
+        /(?:^|\/)(?:device|device-state|mqtt)\//.test(textOf(node)),
+      ),
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
       ...this.#planWhere(where, alarm),

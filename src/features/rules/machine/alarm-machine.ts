@@ -127,12 +127,19 @@ export class AlarmMachine {
     const { forMs, clearForMs, silentMs, times, clear } = this.#plan;
     const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
     if (state.alarm?.active !== true) {
-      if (timer === 'for') return endOfWait(state, state.holdsMs, forMs) + lagMs;
-      return timer === 'silent' ? endOfWait(state, state.heardMs, silentMs) : Infinity;
+      if (timer === 'for') return this.#raiseDueMs(state, (state.holdsMs ?? Infinity) + lagMs, forMs);
+      return timer === 'silent' ? this.#raiseDueMs(state, state.heardMs ?? Infinity, silentMs) : Infinity;
     }
     if (timer === 'clearFor') return endOfWait(state, state.holdsMs, clearForMs) + lagMs;
     if (timer === 'within' && clear === undefined) return endOf(state.hits?.at(-1), times?.withinMs) + lagMs;
     return this.#callDueMs(state, state.alarm, timer);
+  }
+
+  /** A message of the device would stop these timers, so they run only while it can send one. */
+  #raiseDueMs(state: KeyState, sinceMs: number, wait: AlarmWait | undefined): number {
+    const dueMs = endOfWait(state, sinceMs, wait);
+    if (dueMs === Infinity || !this.#rule.isOfDevices) return dueMs;
+    return this.#effects.extendWait?.(dueMs, dueMs - sinceMs) ?? dueMs;
   }
 
   /** When the first timer ends. Most keys have no active alarm, and each event asks. */

@@ -38,6 +38,8 @@ export interface RuleEffects {
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
   /** Without it the reason of an alarm has no titles and units. */
   readonly findModel?: Raise['findModel'];
+  /** When a wait for a device ends, if the downtime of the cluster does not count. Without it that is `dueMs`. */
+  readonly extendWait?: ((dueMs: number, waitMs: number) => number) | undefined;
   /** Without it no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }

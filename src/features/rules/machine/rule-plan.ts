@@ -16,6 +16,8 @@ export interface RulePlan {
   readonly ordersReadings: boolean;
   /** True if each key belongs to one device or one topic. */
   readonly hasOwnKeys: boolean;
+  /** True if it takes events of devices or MQTT clients, which cannot send while the cluster is down. */
+  readonly isOfDevices: boolean;
   /** 0 without `time`. */
   readonly lateMs: number;
   /** In a rule with an alarm, it gives `undefined` for an event that lacks a field of `where` or of an aggregate. */

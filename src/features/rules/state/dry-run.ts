@@ -69,6 +69,7 @@ export class DryRun {
       count: () => undefined,
       mayHold: () => real.mayHold(),
       findMute: real.findMute,
+      extendWait: real.extendWait,
       worked: real.worked,
       // An ignored event changes nothing, so no real run follows.
       ignored: real.ignored,

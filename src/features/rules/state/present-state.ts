@@ -23,6 +23,7 @@ import type { KeyedRule } from './keyed-rule.js';
 import type { LatestValues } from './latest-values.js';
 import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.js';
 import { isStateKey } from './rule-role.js';
+import type { Uptime } from '../../devices/api/uptime.js';
 
 /** The parts of one version of a rule. */
 export interface PresentStateDeps {
@@ -35,6 +36,7 @@ export interface PresentStateDeps {
   readonly keyed: KeyedRule;
   readonly latest: LatestValues | undefined;
   readonly facts: RuleFacts | undefined;
+  readonly uptime: Uptime | undefined;
 }
 
 /** Events wait this long at most for the values of their joins. */
@@ -113,9 +115,8 @@ export class PresentState {
 
   /** Until the last round, a slot that comes to this node gets a round soon: its last owner may have given it away unfilled. */
   async #run(): Promise<void> {
-    const { keyed, clock } = this.#deps;
-    this.#lastRoundAt = Math.min(this.#lastRoundAt, clock.now() + lastRoundMs);
-    const isLast = clock.now() >= this.#lastRoundAt;
+    const { keyed } = this.#deps;
+    const isLast = this.#isLastRound();
     const owned = keyed.listOwned();
     const isNew = (slot: symbol): boolean => this.#judged.length > 0 && this.#filled?.has(slot) !== true;
     const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
@@ -133,6 +134,12 @@ export class PresentState {
     this.#endTrouble = undefined;
     // A pause may have begun meanwhile.
     return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
+  }
+
+  #isLastRound(): boolean {
+    const { clock, uptime } = this.#deps;
+    this.#lastRoundAt = Math.min(this.#lastRoundAt, clock.now() + lastRoundMs);
+    return clock.now() >= this.#lastRoundAt && uptime?.awaitsDevices() !== true;
   }
 
   async #attempt(work: () => Promise<void>): Promise<boolean> {

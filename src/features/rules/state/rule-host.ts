@@ -13,6 +13,7 @@ import type { MuteTable } from '../mutes/mute-table.js';
 import type { QueueHost } from '../receivers/stored-queue.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { ChangeAnswer } from './change-questions.js';
+import type { Uptime } from '../../devices/api/uptime.js';
 
 /** What rules with state or with `with` take from their node. */
 export interface RuleHost {
@@ -32,6 +33,8 @@ export interface RuleHost {
   readonly eachPresent?: (patterns: readonly string[]) => AsyncIterable<PresentTopic>;
   /** The reports that the latest values of a device come from, the newest first. It takes the name in the cluster. */
   readonly readReports?: (device: string) => Promise<readonly PresentEvent[]>;
+  /** Without it the downtime of the cluster counts against devices. */
+  readonly openUptime?: (() => Uptime) | undefined;
   /** Only rules with a total need it. */
   readonly devices?: DeviceFeed;
   /** Gives the reasons of alarms their titles and units. It takes the name in the cluster. */

@@ -23,7 +23,7 @@ import type { UnreadLatest } from './latest-values.js';
 import { NewestReadings } from './newest-readings.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
-import type { PresentEvent } from './rule-host.js';
+import type { PresentEvent, RuleHost } from './rule-host.js';
 import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
@@ -35,6 +35,7 @@ export interface RuleStateDeps
   extends
     KeyStoreDeps,
     Pick<RuleEffects, 'findMute' | 'findDevice' | 'findModel'>,
+    Pick<RuleHost, 'openUptime'>,
     Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
@@ -101,6 +102,10 @@ export class RuleState {
       findMute: deps.findMute,
       findDevice: deps.findDevice,
       findModel: deps.findModel,
+      extendWait: (dueMs, waitMs) => {
+        const overdueMs = this.time.now() - dueMs;
+        return overdueMs < 0 ? dueMs : dueMs + (deps.openUptime?.().findDelayMs(waitMs, overdueMs) ?? 0);
+      },
     };
     const wake = (): void => NodeTurn.of(deps.clock).due.begin(this.#wakeSome);
     this.time = new RuleTime(

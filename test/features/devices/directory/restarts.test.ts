@@ -102,7 +102,9 @@ for (const how of ['stop', 'kill'] as const) {
         assert.deepEqual(await list(), after);
         await cluster.pass(65_000);
         assert.deepEqual(await list(), after);
-        await cluster.pass(how === 'stop' ? 12_000 : 37_000);
+        // A single node adds its downtime, and after a crash also the time since its last save.
+        const downMs = names.length > 1 ? 0 : { stop: 12_000, kill: 22_000 }[how];
+        await cluster.pass((how === 'stop' ? 12_000 : 37_000) + downMs);
         assert.deepEqual(await list(), { ...after, 'timed/a': 'silent silent', 'timed/b': 'silent silent' });
       });
     }
@@ -125,15 +127,37 @@ for (const how of ['stop', 'kill'] as const) {
       );
     });
 
-    it('are silent if their time ran out meanwhile', async () => {
-      const { cluster, list, reader, restart } = await start(['n1']);
-      const nowMs = cluster.simulator.wallMs();
+    it('keep the rest of their time through two long outages, and are silent after it', async () => {
+      const { cluster, list, restart } = await start(['n1']);
       await restart(how, 2 * onlineForMs);
+      await restart(how, 2 * onlineForMs);
+      await cluster.pass(65_000);
+      assert.equal((await list())['timed/a'], 'online');
+      await cluster.pass(how === 'stop' ? 15_000 : 55_000);
       assert.equal((await list())['timed/a'], 'silent silent');
-      const { devices } = await cluster.settle(reader().devices.list({ product: 'timed' }));
-      const afterMs = (devices[0]?.sinceMs ?? 0) - nowMs;
-      assert.ok(afterMs > 0.9 * onlineForMs && afterMs < 1.25 * onlineForMs, `silent after ${afterMs} ms`);
     });
+
+    for (const [from, alarm] of [
+      ['/device/p/{device}/message/**', 'silent: 60s'],
+      ['/device-state/p/{device}', 'raise: value.state == "offline", for: 60s'],
+    ]) {
+      it(`raise { ${alarm} } after a long outage only for a device that stays away @slow`, async () => {
+        const { cluster, report, reader, restart } = await start(
+          ['n1'],
+          `name: r\nfrom: ${from}\neach: device\nalarm: { ${alarm} }`,
+        );
+        const listAlarms = async (): Promise<string[]> => {
+          const { alarms } = await cluster.settle(clusterAlarms(reader()).list());
+          return alarms.map(({ key }) => key).filter((key) => ['left', 'lost'].includes(key));
+        };
+        await restart(how, 600_000);
+        await cluster.pass(35_000);
+        assert.deepEqual(await listAlarms(), []);
+        report('p/left');
+        await cluster.pass(25_000);
+        assert.deepEqual(await listAlarms(), ['lost']);
+      });
+    }
 
     for (const returns of [true, false]) {
       it(`raise ${returns ? 'no alarm if they return' : 'an alarm if they are not back'} within 30 s @slow`, async () => {

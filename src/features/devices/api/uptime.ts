@@ -1,0 +1,174 @@
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import { FaultLog } from '../../../core/fault-log.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import { onGrid } from '../../../core/time/grid.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { perNode } from '../../../host/host-of.js';
+import { readinessOf } from '../../../host/readiness.js';
+import { returnMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
+
+/** Keeps the downtime of the cluster out of the timers that wait for a device. See docs/decisions/0136-downtime-and-the-time-of-a-reading.md. */
+export interface Uptime {
+  /** A gateway runs on this node, until the result is called. */
+  addGateway(): Unlisten;
+  /** This node has such timers, so it stores the uptime from now on. */
+  persist(): void;
+  /** By how much to postpone a wait of `waitMs` that has been due for `overdueMs`. Ask again then, because the outage may still last. */
+  findDelayMs(waitMs: number, overdueMs: number): number;
+  /** True during an outage, and afterwards until devices have had time to reconnect. */
+  awaitsDevices(): boolean;
+}
+
+/** Created with the device directory, or with the first alarm about devices. */
+export const uptimeOf = perNode('uptime for devices', (host): Uptime => new NodeUptime(host));
+
+/** A node offers it while it is ready, with the id `gateway` if it has one. The spans are relative to the moment of the answer, because clocks differ. */
+const contract = defineService('scalebus.uptime', {
+  version: '1.0.0',
+  methods: { read: call<undefined, readonly Span[]>({ idempotent: true }) },
+});
+
+const [table, key] = ['uptime-1', 'spans'];
+const tickMs = 1000;
+const saveMs = 10_000;
+/** A process that has missed its ticks for this long was suspended, and has not listened. */
+const stallMs = 10_000;
+
+class NodeUptime implements Uptime {
+  readonly #host: FeatureHost;
+  readonly #faults: FaultLog;
+  readonly #known: UptimeSpans;
+  #offer: { readonly id: string; stop(): void } | undefined;
+  /** The peers whose spans were requested since the last outage. */
+  #asked: ReadonlySet<string> = new Set();
+  #openCalls = 0;
+  #gatewayCount = 0;
+  /** Until then any ready node counts as listening, because devices also report through edges, bridges and programs. */
+  #hasSeenGateway = false;
+  #isUp = false;
+  #updatedAt: number;
+  #saveAt = Infinity;
+
+  constructor(host: FeatureHost) {
+    const { clock, logger } = host.parts;
+    this.#host = host;
+    this.#faults = new FaultLog(clock, logger);
+    this.#updatedAt = clock.now();
+    this.#known = new UptimeSpans(this.#updatedAt);
+    this.#load();
+    this.#update();
+    const stopTicks = onGrid(clock, tickMs, () => this.#update());
+    host.parts.onStop('uptime', async () => {
+      stopTicks();
+      if (this.#saveAt < Infinity) this.#save();
+      this.#saveAt = Infinity;
+    });
+  }
+
+  addGateway(): Unlisten {
+    this.#gatewayCount += 1;
+    this.#update();
+    return () => void (this.#gatewayCount -= 1);
+  }
+
+  persist(): void {
+    if (this.#saveAt === Infinity) this.#saveAt = -Infinity;
+  }
+
+  findDelayMs(waitMs: number, overdueMs: number): number {
+    const now = this.#host.parts.clock.now();
+    // After a stall, the timers of devices can fire before the tick.
+    if (now - this.#updatedAt > stallMs) this.#update();
+    const dueAt = now - overdueMs;
+    const endAt = this.#known.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt);
+    // A peer may yet say that it has listened meanwhile.
+    const lookMs = this.#isUp && this.#openCalls === 0 ? Infinity : returnMs;
+    return Math.ceil(Math.min(endAt, now + lookMs) - dueAt);
+  }
+
+  awaitsDevices(): boolean {
+    return !this.#isUp || this.#host.parts.clock.now() < (this.#known.spans.at(-1)?.[0] ?? 0) + returnMs;
+  }
+
+  #update(): void {
+    const { name, parts, clusterParts } = this.#host;
+    const now = parts.clock.now();
+    this.#advertise();
+    const offers = clusterParts.rpc.instances(contract);
+    const hasGateway = offers.some(({ id }) => id === 'gateway');
+    const hasStalled = now - this.#updatedAt > stallMs;
+    const asked = this.#isUp && !hasStalled ? this.#asked : undefined;
+    this.#hasSeenGateway ||= hasGateway;
+    this.#isUp = this.#hasSeenGateway ? hasGateway : offers.length > 0;
+    if (this.#isUp) {
+      this.#known.add([[hasStalled ? now : this.#updatedAt, now]]);
+      this.#asked = new Set(offers.map(({ node }) => node));
+      for (const node of this.#asked) if (node !== name && asked?.has(node) !== true) void this.#ask(node);
+    }
+    this.#updatedAt = now;
+    if (now >= this.#saveAt) this.#save();
+  }
+
+  #advertise(): void {
+    const role = this.#gatewayCount > 0 ? 'gateway' : 'node';
+    const id = readinessOf(this.#host).isReady ? role : undefined;
+    if (id === this.#offer?.id) return;
+    this.#offer?.stop();
+    this.#offer = undefined;
+    if (id === undefined) return;
+    const read = (): readonly Span[] => {
+      this.#update();
+      return shift(this.#known.spans, -this.#updatedAt);
+    };
+    const registration = this.#host.rpc.register(contract, { read }, { id });
+    this.#offer = { id, stop: () => registration.stop() };
+  }
+
+  async #ask(node: string): Promise<void> {
+    const { rpc, parts } = this.#host;
+    this.#openCalls += 1;
+    try {
+      const spans = await outsideCalls(() => rpc.client(contract).read(undefined, { node, timeoutMs: 5000 }));
+      this.#known.add(shift(spans, parts.clock.now()));
+    } catch (error) {
+      this.#asked = new Set([...this.#asked].filter((one) => one !== node));
+      parts.logger.debug('a node has not told its uptime, and is asked again', { peer: node, error });
+    }
+    this.#openCalls -= 1;
+  }
+
+  #load(): void {
+    const { storage, parts } = this.#host;
+    const bytes = storage?.state.table(table).get(key);
+    if (bytes === undefined) return;
+    // A record that is no longer renewed would pass for a long outage at the next start.
+    this.persist();
+    try {
+      const spans = shift(JSON.parse(bytesToText(bytes)), this.#updatedAt - parts.clock.wallMs());
+      // The clock may have been set back.
+      this.#known.add(spans.filter(([fromMs, toMs]) => fromMs <= toMs && toMs <= this.#updatedAt));
+    } catch (error) {
+      this.#faults.warn('the stored uptime cannot be read, so devices get only 30 s to return', '', { error });
+    }
+  }
+
+  #save(): void {
+    const { storage, parts } = this.#host;
+    const now = parts.clock.now();
+    const spans = shift(this.#known.spans, parts.clock.wallMs() - now).map((span) => span.map(Math.floor));
+    this.#saveAt = now + saveMs;
+    try {
+      storage?.state.write([{ table, key, value: textToBytes(JSON.stringify(spans)) }], 'exempt');
+    } catch (error) {
+      this.#faults.warn('the uptime was not stored, so a restart may raise offline alarms: check the disk', '', {
+        error,
+      });
+    }
+  }
+}
+
+function shift(spans: readonly Span[], byMs: number): readonly Span[] {
+  return spans.map(([fromMs, toMs]) => [fromMs + byMs, toMs + byMs]);
+}
