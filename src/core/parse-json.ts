@@ -1,5 +1,10 @@
 /** Reads JSON of devices and of other systems, like `parseExactJson`. `NaN` and `Infinity`, which C and Python write, become `null`. */
-export function parseJson(text: string, depthMax = 1000): unknown {
+export function parseJson(given: string, depthMax = 1000): unknown {
+  // Firmware in C often sends the terminator of its string, or its whole buffer.
+  let end = given.length;
+  while (end > 0 && given.charCodeAt(end - 1) === 0) end -= 1;
+  // Binary payloads such as 0x31 0x00 must not turn into numbers.
+  const text = end < given.length && /^\s*[[{]/.test(given) ? given.slice(0, end) : given;
   try {
     return parseExactJson(text, depthMax);
   } catch (error) {

@@ -83,6 +83,11 @@ export interface ResourceKind {
   readonly follows?: {
     readonly kind: string;
     open(followed: ResourceDocument): Promise<(document: ResourceDocument) => Promise<string | undefined>>;
+    /** Looks for valid documents that will surprise their author. `take` first gets the followed documents of the same `apply`. */
+    review(tenant: string | undefined): {
+      take(followed: ResourceDocument): Promise<void>;
+      findWarning(source: string): Promise<string | undefined>;
+    };
   };
   /** After an error nothing may stay open: the start is retried. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;

@@ -60,6 +60,8 @@ export interface ResourceDifference extends ResourceChange {
 export interface ResourceCommit {
   readonly revision: number;
   readonly changes: readonly ResourceChange[];
+  /** Only of `apply`: up to 20 resources that are valid, but probably do not do what their author expects. */
+  readonly warnings?: readonly { readonly id: string; readonly message: string }[];
 }
 
 /** A commit in the history. */

@@ -4,7 +4,7 @@ import { finishWithPauses } from '../../core/time/slices.js';
 import { createYield } from '../../core/time/turns.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { openInSlices } from './api/open-document.js';
-import type { ResourceChange } from './api.js';
+import type { ResourceChange, ResourceCommit } from './api.js';
 import type { CheckerDeps } from './resource-checker.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.js';
 
@@ -38,8 +38,6 @@ export async function withBroken<Change extends ResourceChange>(
 async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet, breaks: string[]): Promise<void> {
   const { clock } = deps;
   const pause = createYield(clock);
-  const withDocument = <T>(resource: StoredResource, use: (document: ResourceDocument) => Promise<T>): Promise<T> =>
-    withYaml(clock, sourceOf(resource), async () => use(await finishWithPauses(openInSlices(resource), pause)));
   for (const kind of deps.kindNames()) {
     const follows = deps.findKind(`${kind}/`)?.follows;
     if (follows?.kind !== kindOf(changed.id)) continue;
@@ -48,14 +46,78 @@ async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet
       (one) => kindOf(one.id) === kind && tenantOf(one.id) === tenantOf(changed.id) && sourceOf(one).includes(name),
     );
     if (others.length === 0) continue;
-    const check = await withDocument(changed, (document) => follows.open(document));
+    const check = await withDocument(deps, changed, (document) => follows.open(document));
     for (const other of others) {
       if (breaks.length >= brokenMax) return;
       await pause();
-      const why = await withDocument(other, check);
+      const why = await withDocument(deps, other, check);
       if (why !== undefined) breaks.push(`${kind}/${nameOf(other)}: ${why}`);
     }
   }
+}
+
+type Warning = NonNullable<ResourceCommit['warnings']>[number];
+
+/** The warnings about the documents of an `apply`, also unchanged ones, and about the stored resources that name them. */
+export async function findWarnings(
+  deps: Deps,
+  given: readonly StoredResource[],
+  next: ResourceSet,
+): Promise<readonly Warning[]> {
+  const warnings: Warning[] = [];
+  const byTenant = new Map<string | undefined, StoredResource[]>(given.map(({ id }) => [tenantOf(id), []]));
+  for (const resource of next.values()) byTenant.get(tenantOf(resource.id))?.push(resource);
+  const ids = new Set(given.map(({ id }) => id));
+  try {
+    for (const kind of deps.kindNames()) {
+      for (const resources of byTenant.values()) {
+        for await (const warning of review(deps, kind, resources, ids)) {
+          if (warnings.push(warning) === brokenMax) return warnings;
+        }
+      }
+    }
+  } catch (error) {
+    // The change is committed already.
+    deps.logger.warn('the applied resources were not checked for warnings', { error });
+  }
+  return warnings;
+}
+
+/** `resources` are those of one tenant. */
+async function* review(
+  deps: Deps,
+  kind: string,
+  resources: readonly StoredResource[],
+  given: ReadonlySet<string>,
+): AsyncGenerator<Warning> {
+  const follows = deps.findKind(`${kind}/`)?.follows;
+  if (follows === undefined) return;
+  const own = resources.filter(({ id }) => kindOf(id) === kind);
+  if (own[0] === undefined) return;
+  const pause = createYield(deps.clock);
+  const reviewer = follows.review(tenantOf(own[0].id));
+  const followed = resources.filter(({ id }) => given.has(id) && kindOf(id) === follows.kind);
+  for (const one of followed) {
+    await pause();
+    await withDocument(deps, one, (document) => reviewer.take(document));
+  }
+  for (const one of followed.length > 0 ? own : own.filter(({ id }) => given.has(id))) {
+    await pause();
+    const source = sourceOf(one);
+    if (!given.has(one.id) && !followed.some((other) => source.includes(nameOf(other)))) continue;
+    const message = await reviewer.findWarning(source);
+    if (message !== undefined) yield { id: one.id, message };
+  }
+}
+
+function withDocument<T>(
+  { clock }: Deps,
+  resource: StoredResource,
+  use: (document: ResourceDocument) => Promise<T>,
+): Promise<T> {
+  return withYaml(clock, sourceOf(resource), async () =>
+    use(await finishWithPauses(openInSlices(resource), createYield(clock))),
+  );
 }
 
 function nameOf({ id }: StoredResource): string {

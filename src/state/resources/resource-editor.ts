@@ -43,7 +43,7 @@ import type { YamlLimits } from '../../config/yaml-limits.js';
 import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';
 import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.js';
-import { withBroken } from './find-broken.js';
+import { findWarnings, withBroken } from './find-broken.js';
 import { compareBefore } from './compare-before.js';
 import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.js';
@@ -377,17 +377,21 @@ export class ResourceEditor {
   }
 
   async #commit(edit: Edit, author?: string): Promise<ResourceCommit> {
-    const { revision, changes, next } = await this.#inTurn(() => this.#commitAlone(edit, author));
-    return { revision, changes: await withBroken(this.#deps, changes, next) };
+    const { revision, changes, next, given } = await this.#inTurn(() => this.#commitAlone(edit, author));
+    const warnings = await findWarnings(this.#deps, given, next);
+    return { revision, changes: await withBroken(this.#deps, changes, next), ...(warnings.length > 0 && { warnings }) };
   }
 
-  async #commitAlone(edit: Edit, author: string | undefined): Promise<ResourceCommit & { readonly next: ResourceSet }> {
+  async #commitAlone(
+    edit: Edit,
+    author: string | undefined,
+  ): Promise<ResourceCommit & Required<Pick<ReturnType<Edit>, 'next' | 'given'>>> {
     const { mirror, clock, unique, dataKeys } = this.#deps;
     for (let tries = 0; tries < triesMax; tries += 1) {
       const { log, headRevision } = await mirror.current();
-      const { note, next, isErased } = edit(log);
+      const { note, next, isErased, given = [] } = edit(log);
       const changes = compare(log.resources, next);
-      if (changes.length === 0) return { revision: log.revision, changes, next };
+      if (changes.length === 0) return { revision: log.revision, changes, next, given };
       if (isErased === undefined) refuseRemoving(changes, log.resources);
       if (author !== undefined) await this.#administrators.requireOne(author, log.resources, next);
       const revision = log.revision + 1;
@@ -402,7 +406,7 @@ export class ResourceEditor {
         isErased,
       );
       const markers = changesToMarkers(changes, isErased);
-      if (await this.#write(writes, headRevision, markers)) return { revision, changes, next };
+      if (await this.#write(writes, headRevision, markers)) return { revision, changes, next, given };
     }
     throw new ClusterError('conflict', 'other nodes change the resources all the time: try again');
   }

@@ -89,7 +89,8 @@ function toOwnId(tenant: string, given: string): string {
 
 /** The revision counts the commits of all tenants, so a tenant gets 0. */
 function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
-  return withRealCommit({ revision: 0, changes: toOwnRows(commit.changes, tenant) }, commit);
+  const warnings = commit.warnings && { warnings: toOwnRows(commit.warnings, tenant) };
+  return withRealCommit({ revision: 0, changes: toOwnRows(commit.changes, tenant), ...warnings }, commit);
 }
 
 function toOwnRows<Row extends { readonly id: string }>(rows: readonly Row[], tenant: string): Row[] {

@@ -79,7 +79,7 @@ describe('scalebus dev', function dev() {
 
   it('shows a mistake in a resource, lets the old one run, and applies the correction', async () => {
     const rule = read('resources/too-hot.yaml');
-    await save('resources/too-hot.yaml', rule.replace('severity', 'severty'), /too-hot\.yaml:10:3: [^]*run on/);
+    await save('resources/too-hot.yaml', rule.replace('severity', 'severty'), /too-hot\.yaml:12:3: [^]*run on/);
     assert.match(await ask('resources?filter=rule'), /severity: major/);
     await save('resources/too-hot.yaml', rule.replace('major', 'minor'), /revision 2\n/);
     assert.match(await ask('resources?filter=rule'), /severity: minor/);

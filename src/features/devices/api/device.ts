@@ -418,6 +418,8 @@ export interface DeviceProtocol {
   readonly topics?: readonly TopicOwner[] | undefined;
   /** @internal The topics that its devices have announced so far. It returns the same list until they change. */
   readonly listAnnounced?: (() => readonly TopicOwner[]) | undefined;
+  /** @internal The products for whose reports it declares a time. */
+  readonly timedProducts?: readonly string[] | undefined;
   /** How TCP bytes are cut, if the listener does not say it. */
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */

@@ -116,8 +116,13 @@ export interface Product {
     properties: Readonly<Record<string, unknown>>,
     isPartial?: boolean,
   ): Checked<Readonly<Record<string, unknown>>>;
-  /** The time in the field `timeField` of these values, in any unit; `NaN` if it is no time. Only a product with that field has this method. */
-  readonly findTime?: ((values: unknown) => number | undefined) | undefined;
+  /** The time in the field `timeField` of these values, in any unit; `NaN` if it is no time. Only a product with that field has this method. `fromLocal` converts a time without a zone. */
+  readonly findTime?:
+    | ((
+        values: unknown,
+        fromLocal?: (clockMs: number, offsetAt: (timeMs: number) => number) => number,
+      ) => number | undefined)
+    | undefined;
   checkEvent(event: string, data: unknown): Checked<unknown>;
   /** A wrong command is always refused. The input of `read` is a list of property names; that of `write` is an object of properties. */
   checkCommand(name: string, input: unknown): Checked<unknown>;

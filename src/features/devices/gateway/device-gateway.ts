@@ -113,6 +113,7 @@ export class DeviceGateway implements Startable {
     const { clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
+    for (const product of deps.protocol.timedProducts ?? []) deps.products?.timed.add(product);
     this.#log = new LimitedLog(logger, clock);
     this.partName = `gateway ${deps.component.kind}`;
     const protocol = new GuardedProtocol(deps.protocol, logger);
@@ -166,7 +167,6 @@ export class DeviceGateway implements Startable {
       publisher,
       counters,
       host,
-      products: deps.products,
       login: deps.login,
       ask: deps.ask,
       services: deps.services,

@@ -14,7 +14,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import type { ChildCheck, DeviceVerdict } from '../api.js';
-import { checkByModel, type PublishedMessage } from './device-publisher.js';
+import type { PublishedMessage } from './device-publisher.js';
 import { orderKeyOf } from './online-devices.js';
 import { askFor } from './directory-questions.js';
 import type { InboxDeps } from './inbox-deps.js';
@@ -351,7 +351,7 @@ export class DeviceInbox {
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     if (session !== undefined) this.#onHeard(session, item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
-    const checked = checkByModel(this.#deps.products?.find(item.device.product), this.#withoutSecret(item));
+    const checked = publisher.check(this.#withoutSecret(item));
     if (typeof checked === 'string') {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }

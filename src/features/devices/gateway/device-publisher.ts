@@ -21,6 +21,8 @@ import { cloneData, dataDepthMax, isData, findDataFault, isBytes } from '../../.
 import { headersBytesMax, headersMax } from '../../../core/limits.js';
 import { utf8Length } from '../../../core/text.js';
 import { toOwnName } from '../../../core/tenant-names.js';
+import { LocalTimes } from './local-times.js';
+import type { Offsets } from '../../../core/time/zone-offsets.js';
 
 /** A device, and a client that sends for it. */
 type Sender = Pick<DeviceSession, 'device' | 'client'>;
@@ -84,6 +86,7 @@ export class DevicePublisher {
   readonly #acknowledge: AcknowledgeOptions;
   readonly #keepOptions: KeepOptions;
   readonly #arrivals: ArrivalTimes;
+  readonly #localTimes = new LocalTimes();
 
   constructor(deps: PublisherDeps, acknowledge: AcknowledgeOptions) {
     this.#deps = deps;
@@ -91,6 +94,25 @@ export class DevicePublisher {
     this.#arrivals = new ArrivalTimes(deps);
     const { level, timeoutMs } = acknowledge;
     this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, takeoverMs) };
+  }
+
+  /** The message with the values that its product has converted, or why it is refused. */
+  check(message: PublishedMessage): PublishedMessage | string {
+    const values = message.kind === 'event' ? message.data : message.properties;
+    // A subscriber on this node would take it, but no stream and no other node.
+    if (hasProtoKey(values, 0)) return 'a key is __proto__';
+    const product = this.#deps.products?.find(message.device.product);
+    if (product === undefined) return message;
+    const found = product.findTime?.(
+      values,
+      product.model.timeZone === undefined ? undefined : this.#fromLocal(message),
+    );
+    return checkValues(product, withOwnTime(product, message, found));
+  }
+
+  #fromLocal({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
+    return (clockMs, offsetAt) =>
+      this.#localTimes.take(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
   }
 
   /** `known` has the texts that are the same for all messages of the device. */
@@ -327,17 +349,8 @@ function withMarks(value: object, { partial, quality }: PublishedMessage & { rea
   return { ...value, ...(partial === true && { partial }), ...(quality && { quality }) };
 }
 
-/** The message with the values that its product has converted, or why it is refused. */
-export function checkByModel(product: Product | undefined, message: PublishedMessage): PublishedMessage | string {
-  // A subscriber on this node would take it, but no stream and no other node.
-  if (hasProtoKey(message.kind === 'event' ? message.data : message.properties, 0)) return 'a key is __proto__';
-  if (product === undefined) return message;
-  return checkValues(product, product.findTime === undefined ? message : withOwnTime(product, message));
-}
-
 /** The field with the time is no property, unless the model lists it. */
-function withOwnTime({ findTime, model }: Product, message: PublishedMessage): PublishedMessage {
-  const found = findTime?.(message.kind === 'event' ? message.data : message.properties);
+function withOwnTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
   if (found === undefined) return message;
   const timeMs = Number.isNaN(found) ? (message.timeMs ?? found) : found;
   const { timeField = '', properties: listed = {} } = model;

@@ -1,7 +1,6 @@
 import type { Revocations } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
 import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js';
-import type { Products } from '../api/node-products.js';
 import type { ClientCharges } from './client-charges.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
@@ -19,7 +18,6 @@ export interface InboxDeps extends QuestionDeps {
   readonly pause: () => Promise<void>;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
-  readonly products: Products | undefined;
   readonly commands: DeviceCommands;
   readonly publisher: DevicePublisher;
   readonly charges: ClientCharges;

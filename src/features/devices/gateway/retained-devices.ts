@@ -1,9 +1,8 @@
 import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession, Sessions } from '../api/device.js';
-import type { Products } from '../api/node-products.js';
 import { refToName } from '../directory/device-name.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import { goodValues } from '../directory/good-values.js';
-import { checkByModel, findReportTimeMs } from './device-publisher.js';
+import { type DevicePublisher, findReportTimeMs } from './device-publisher.js';
 import type { OnlineDevices } from './online-devices.js';
 import { RetainedStates } from './retained-states.js';
 
@@ -12,7 +11,7 @@ export interface RetainedDeps {
   readonly host: GatewayHost;
   readonly sessions: Sessions;
   readonly devices: OnlineDevices;
-  readonly products: Products | undefined;
+  readonly publisher: DevicePublisher;
 }
 
 /** Applies the retained messages of one client: they give latest values and states, and publish no report and no event. */
@@ -48,7 +47,7 @@ export class RetainedDevices {
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;
     if (item.kind === 'online' || item.kind === 'offline') this.#states.take(item, source);
     if (item.kind !== 'report') return undefined;
-    const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
+    const checked = this.#deps.publisher.check(item);
     if (typeof checked === 'string') return checked;
     if (checked.kind === 'report') this.#states.take(checked, source);
     return undefined;

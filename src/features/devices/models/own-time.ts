@@ -12,9 +12,9 @@ const usualFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
 export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy): Product['findTime'] {
   if (timeField === undefined) return undefined;
   const offsetAt = zoneToOffsets(timeZone);
-  return (values) => {
+  return (values, fromLocal) => {
     const value = readField(values, timeField) ?? undefined;
-    return value === undefined ? undefined : (findTime(value, offsetAt) ?? Number.NaN);
+    return value === undefined ? undefined : (findTime(value, offsetAt, fromLocal) ?? Number.NaN);
   };
 }
 
@@ -24,13 +24,13 @@ export function findTimeField(properties: Readonly<Record<string, unknown>>): st
 }
 
 /** A count since 1970, or ISO 8601 in the zone of `offsetAt`. The gateway finds the unit of a count, and reports one that is no time. */
-export function findTime(value: unknown, offsetAt: Offsets = () => 0): number | undefined {
+export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
   if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;
   const count = typeof value === 'bigint' ? Number(value) : findNumber(value);
   if (count !== undefined) return count < 1e12 ? count : Math.round(count);
   const clockMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
   if (clockMs === undefined || /:\d\d(?:\.\d+)? ?[Z+-]/i.test(String(value))) return clockMs && fromMs(clockMs);
-  return fromMs(toTimeInZone(clockMs, offsetAt));
+  return fromMs(fromLocal(clockMs, offsetAt));
 }
 
 /** A day of 1970 must not pass for seconds. */

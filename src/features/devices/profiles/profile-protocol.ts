@@ -32,6 +32,7 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
   readonly topics: readonly TopicOwner[];
+  readonly timedProducts: readonly string[];
   readonly #profile: Profile;
   readonly #granted: readonly string[];
   readonly #unknownTopic: DeviceFault;
@@ -49,6 +50,8 @@ export class ProfileProtocol implements DeviceProtocol {
     this.name = profile.product ?? 'profile';
     this.filters = widestFilters(profile.topics.filter(({ isSkipped }) => !isSkipped).map(({ topic }) => topic.filter));
     this.topics = profileToOwners(profile);
+    const isTimed = profile.topics.some(({ time }) => time !== undefined);
+    this.timedProducts = isTimed && profile.product !== undefined ? [profile.product] : [];
     this.#profile = profile;
     const ofChildren = profile.topics.filter(
       ({ online, via, topic }) => online && (via ?? topic.names.includes('via')),

@@ -3,6 +3,7 @@ import { type Expression, ProfileExpressions, type ProfileLanguage } from './pro
 import { createEnvironment } from '../../../expression/environment.js';
 import { profileCommandFields, profileFields, topicFields } from './profile-fields.js';
 import { TopicTemplate } from './topic-template.js';
+import { withChannels } from './with-channels.js';
 
 type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 
@@ -53,7 +54,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     onlineForMs,
     ignore = [],
   } = root.fields(profileFields, ['topics', 'commands', 'command']);
-  const language = { environment: createEnvironment({ arithmetic: 'profiles' }), warn };
+  const language = { environment: createEnvironment({ arithmetic: 'profiles', functions: { withChannels } }), warn };
   const fields = root.part('topics').items();
   const topics = fields.map((field) => readTopic(field, language, product));
   if (topics.length === 0) {

@@ -14,7 +14,7 @@ topics:
     online: text in ["Online", "online", "Aktywny", "Connecté", "Çevirimiçi", "מחובר"]
   - topic: '${tele}/{what}'
     where: what == "SENSOR" || what == "STATE"
-    report: value
+    report: withChannels(value)
   - topic: '${tele}/{what}'${where}
     event: what
   # It follows RESULT, so it must not answer the next command.
@@ -30,7 +30,7 @@ topics:
     error: value
   - topic: '${stat}/{what}'
     where: what.startsWith("STATUS") && type(value) == map
-    report: value.?StatusSNS.or(value.?StatusSTS)
+    report: withChannels(value.?StatusSNS.or(value.?StatusSTS).orValue(null))
     reply: next
   - topic: '${stat}/{what}'${where}
     report: value
@@ -107,6 +107,11 @@ commands:
 `;
 }
 
+/** A small `ts` is no date: the device has not set its clock. */
+function shellyTime(owner: string): string {
+  return `'has(${owner}.ts) && type(${owner}.ts) == double && ${owner}.ts > 1000000000.0 ? ${owner}.ts : dyn(null)'`;
+}
+
 /** `prefix` is empty, or the levels before the name of a device with a slash at their end. */
 function laterShelly(prefix: string): string {
   return `product: shelly
@@ -117,8 +122,10 @@ topics:
   - topic: '${prefix}{device}/events/rpc'
     where: value.method == "NotifyEvent"
     each: value.params.events
+    time: ${shellyTime('item')}
     event: item.event
   - topic: '${prefix}{device}/events/rpc'
+    time: ${shellyTime('value.params')}
     report: without(value.params, "ts")
     partial: value.method == "NotifyStatus"
   - topic: '${prefix}{device}/status/{component}'
@@ -149,8 +156,10 @@ topics:
   - topic: shellies/{device}/events/rpc
     where: value.method == "NotifyEvent"
     each: value.params.events
+    time: ${shellyTime('item')}
     event: item.event
   - topic: shellies/{device}/events/rpc
+    time: ${shellyTime('value.params')}
     report: without(value.params, "ts")
     partial: value.method == "NotifyStatus"
   - topic: shellies/{device}/status/{component}
@@ -201,15 +210,18 @@ onlineFor: 25h
 topics:
   - topic: v3/{application}/devices/{device}/up
     where: has(value.uplink_message.decoded_payload)
+    time: value.?received_at
     report: value.uplink_message.decoded_payload
   - topic: v3/{application}/devices/{device}/up
     where: has(value.uplink_message.frm_payload)
+    time: value.?received_at
     report:
       f_port: value.uplink_message.?f_port
       frm_payload: value.uplink_message.frm_payload
   - topic: v3/{application}/devices/{device}/up
     online: true
   - topic: v3/{application}/devices/{device}/join
+    time: value.?received_at
     event: '"join"'
     data: value.end_device_ids
   # A device listens only after its next uplink, so a command is done when the server has queued it.

@@ -21,6 +21,7 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
   readonly topics: readonly TopicOwner[];
+  readonly timedProducts: readonly string[];
   readonly needsLogin: boolean;
   readonly needsAllMessages: boolean;
   readonly isJson: boolean;
@@ -41,6 +42,7 @@ export class CombinedProtocol implements DeviceProtocol {
   constructor(protocols: readonly DeviceProtocol[]) {
     this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
     this.filters = widestFilters(protocols.flatMap(({ filters = [] }) => filters));
+    this.timedProducts = protocols.flatMap(({ timedProducts = [] }) => timedProducts);
     this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
     this.needsAllMessages = protocols.some(({ needsAllMessages }) => needsAllMessages === true);
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;

@@ -1,5 +1,5 @@
 import { withYaml } from '../../../config/yaml.js';
-import { toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 import { createSerializer } from '../../../core/time/serializer.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield, createYield } from '../../../core/time/turns.js';
@@ -10,6 +10,7 @@ import { productsOf } from '../../devices/api/node-products.js';
 import { readProductDocument } from '../../devices/api/product-document.js';
 import type { ThingModel } from '../../devices/api/product.js';
 import { findMisfit } from './model-check.js';
+import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
 
 /** One product can concern thousands of rules, which must not all be parsed in one turn. */
 const checksOf = perNode('checks of rules against products', ({ parts }) => ({
@@ -18,7 +19,8 @@ const checksOf = perNode('checks of rules against products', ({ parts }) => ({
 }));
 
 /** Finds the stored rules that a new version of a product breaks. */
-export function followProducts({ parts: { clock } }: HostNode): NonNullable<ResourceKind['follows']> {
+export function followProducts(node: HostNode): NonNullable<ResourceKind['follows']> {
+  const { clock } = node.parts;
   return {
     kind: 'product',
     open: async (product) => {
@@ -27,7 +29,31 @@ export function followProducts({ parts: { clock } }: HostNode): NonNullable<Reso
         name === toOwnName(product.name) ? model : undefined;
       return ({ source }) => finishWithPauses(findMisfit(source, findModel), createYield(clock));
     },
+    review: (tenant) => {
+      const timed = listTimedProducts(node, tenant);
+      return {
+        take: async (product) => {
+          const { timeField } = await finishWithPauses(readProductDocument(product), createYield(clock));
+          const name = toOwnName(product.name);
+          if (timeField !== undefined) timed.add(name);
+          else if (!productsOf(node).timed.has(name)) timed.delete(name);
+        },
+        findWarning: async (source) =>
+          timed.size === 0 || !source.includes('device/')
+            ? undefined
+            : withYaml(clock, source, async () => findArrivalWarning(listArrivalProducts(source), timed)),
+      };
+    },
   };
+}
+
+/** The products whose readings have their own time, by the names that a tenant or the operator uses. */
+export function listTimedProducts(node: HostNode, tenant: string | undefined): Set<string> {
+  const products = productsOf(node);
+  const declared = products
+    .all()
+    .filter(({ model }) => model.timeField !== undefined && findTenant(model.name) === tenant);
+  return new Set([...declared.map(({ model }) => toOwnName(model.name)), ...products.timed]);
 }
 
 /** Follows the products for a running rule. `trouble` says why the rule does not fit them. */

@@ -30,6 +30,9 @@ import { fillWire, toTimeout, tryPastWire, usualDeadlineMs } from './past-wires.
 import { type OpenRule, PastTrial } from './past-trial.js';
 import { TrialClock } from './trial-clock.js';
 import { withoutEffects } from './trial-services.js';
+import { withYaml } from '../../../config/yaml.js';
+import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
+import { listTimedProducts } from '../check/product-fit.js';
 
 /** What a run takes from the service of rules. */
 export interface PastService {
@@ -133,6 +136,7 @@ class PastCall {
       if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
       this.#notes.push('the totals have only the chosen devices, or those of your account');
     }
+    await this.#noteArrivalTime(rule);
     return new PastTrial({
       ...this.#service,
       ...range,
@@ -146,6 +150,13 @@ class PastCall {
       bytesMax: this.#bytesMax,
       notes: this.#notes,
     });
+  }
+
+  async #noteArrivalTime({ text }: CompiledRule): Promise<void> {
+    const { node } = this.#service;
+    const products = await withYaml(node.parts.clock, text, async () => listArrivalProducts(text));
+    const warning = findArrivalWarning(products, listTimedProducts(node, this.#tenant));
+    if (warning !== undefined) this.#notes.push(warning);
   }
 
   #choose(rules: readonly CompiledRule[]): CompiledRule {

@@ -16,9 +16,10 @@ import { mergeLags } from '../../../host/lag.js';
 const repeatsMax = 3;
 
 /** What a command has changed. */
-export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
+export function commitToLines({ revision, changes, warnings = [] }: ResourceCommit): readonly string[] {
   return [
     ...changes.flatMap((change) => changeToLines(change)),
+    ...warnings.map(({ id, message }) => pc.yellow(escapeControls(`warning: ${id}: ${message}`))),
     `revision ${revision}${changes.length === 0 ? ', nothing changed' : ''}`,
   ];
 }

@@ -47,6 +47,18 @@ describe('the own time of a device', () => {
     assert.deepEqual(site.warnings, []);
   });
 
+  it('tells the two hours apart when the clocks go back', async () => {
+    const { seen, say } = await start({ timeField: 'ts', timeZone: 'Europe/Berlin' });
+    await say(
+      'p/a/report',
+      ['02:00', '02:30', '02:00', '02:30'].map((time) => ({ ts: `2020-10-25 ${time}`, t: 1 })),
+    );
+    assert.deepEqual(
+      seen.map(({ timeMs }) => timeMs),
+      [0, 30, 60, 90].map((minute) => Date.UTC(2020, 9, 25, 0, minute)),
+    );
+  });
+
   it('costs no value if it cannot be read', async () => {
     const { site, seen, say } = await start({ timeField: 'ts' });
     await say('p/a/report', { ts: 'noon', t: 1 });

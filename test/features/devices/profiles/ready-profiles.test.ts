@@ -28,6 +28,31 @@ describe('ready profiles', () => {
     deepEqual(hear('tele/t/SENSOR', ''), []);
   });
 
+  it('tasmota gives each channel a number of its own, and keeps the list', async () => {
+    const { hear } = await speak('tasmota');
+    const sensor = { ENERGY: { Power: [23.5, 67], Voltage: 230 } };
+    const report = ['report', 'tasmota/t', { ENERGY: { ...sensor.ENERGY, Power1: 23.5, Power2: 67 } }];
+    deepEqual(hear('tele/t/SENSOR', sensor), [report]);
+    deepEqual(hear('stat/t/STATUS10', { StatusSNS: sensor })[0], report);
+  });
+
+  it('keep the time of a message, unless the clock of the device is not set', async () => {
+    const { hear } = await speak(['things-stack', 'shelly']);
+    const uplink = { received_at: '2026-01-05T09:00:00.123456789Z', uplink_message: { decoded_payload: { t: 1 } } };
+    equal(hear('v3/farm/devices/d/up', uplink)[0]?.[3], Date.UTC(2026, 0, 5, 9, 0, 0, 123));
+    for (const topic of ['s/events/rpc', 'shellies/s/events/rpc']) {
+      const read = (ts: unknown) => hear(topic, { method: 'NotifyStatus', params: { ts, t: 1 } })[0]?.slice(2);
+      deepEqual([1_767_600_000, 12.5, null].map(read), [[{ t: 1 }, 1_767_600_000], [{ t: 1 }], [{ t: 1 }]]);
+    }
+  });
+
+  it('read JSON that ends with NUL bytes, as the JSON protocol does', async () => {
+    const { hear } = await speak(['tasmota', 'json']);
+    deepEqual(hear('tele/t/SENSOR', '{"t":1}\0'), [['report', 'tasmota/t', { t: 1 }]]);
+    deepEqual(hear('p/d/report', '{"t":1}\0\0'), [['report', 'p/d', { t: 1 }]]);
+    deepEqual(hear('p/d/report', '{"t":1}\0x'), [['payload-invalid', 'not JSON']]);
+  });
+
   it('tasmota writes commands, and a value cannot add one', async () => {
     const { command } = await speak('tasmota');
     deepEqual(command('tasmota/t', 'Power', 'TOGGLE'), ['cmnd/t/Power', 'TOGGLE', 'next']);
@@ -90,7 +115,7 @@ describe('ready profiles', () => {
         method: 'NotifyStatus',
         params: { ts: 1631186545.04, ...status },
       }),
-      [['report', `shelly/${src}`, status]],
+      [['report', `shelly/${src}`, status, 1631186545.04]],
     );
     deepEqual(hear('s2/status/switch:0', status['switch:0']), [['report', 'shelly/s2', status]]);
     const push = { component: 'input:0', event: 'single_push' };

@@ -76,6 +76,21 @@ class Past {
 }
 
 describe('a rule that runs over the history', () => {
+  it('warns, as apply does, if the running rule would ignore the time that its product declares', async () => {
+    const past = await Past.start();
+    const warned = async (text: string) => (await past.plant.commit(text)).warnings?.map(({ id }) => id);
+    const timed = ruleOf('each: device, time: value.timeMs, alarm: { raise: value.properties.t > 80 }');
+    assert.equal(await warned(hot(80)), undefined);
+    assert.deepEqual(await warned('{ kind: product, name: p, timeField: ts }'), ['rule/r']);
+    await past.plant.pass(1000);
+    assert.deepEqual(await warned(hot(80)), ['rule/r']);
+    assert.match((await past.run({ text: hot(80) })).notes.join(), /readings of p .*time: value\.timeMs/);
+    assert.deepEqual((await past.run({ text: timed })).notes, []);
+    for (const text of [timed, ruleOf('to: /out'), ruleOf('each: device, alarm: { silent: 1h }')]) {
+      assert.equal(await warned(text), undefined);
+    }
+  });
+
   it('shows the alarms that it adds, removes and changes, with a chart, and sends nothing', async () => {
     const past = await Past.start();
     await past.plant.apply(hot(80));

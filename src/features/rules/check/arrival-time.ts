@@ -1,0 +1,28 @@
+import type { ParsedNode } from 'yaml';
+import { parseYaml } from '../../../config/yaml.js';
+import { segmentToText } from '../../../core/topic.js';
+import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.js';
+
+/** The products whose messages a rule times by their arrival, if its results depend on the time. `*` stands for all products. */
+export function listArrivalProducts(text: string): readonly string[] {
+  const rule = [...parseYaml(text)][0]?.tree.contents;
+  const find = (name: string): ParsedNode | undefined => findChild(rule, name);
+  const usesTime = (findChild(find('alarm'), 'raise') ?? find('window')) !== undefined || text.includes('elapsedMs');
+  // A total cannot have `time`.
+  if (!usesTime || (find('time') ?? find('total')) !== undefined) return [];
+  return itemsOf(find('from')).flatMap((node) => {
+    const [, product] = /^\/?device\/([^/]+)\/(?:\*\*|[^/]+\/(?:message\/|\*\*))/.exec(textOf(node)) ?? [];
+    if (product === undefined) return [];
+    return /[*{]/.test(product) ? '*' : segmentToText(product);
+  });
+}
+
+/** The warning for a rule with these products of `listArrivalProducts`. `timed` are the products whose readings have their own time. */
+export function findArrivalWarning(products: readonly string[], timed: ReadonlySet<string>): string | undefined {
+  const [product] = products.includes('*') ? timed : products.filter((name) => timed.has(name));
+  if (product === undefined) return undefined;
+  return (
+    `the readings of ${product} have their own time, but the running rule uses their arrival, so for late ones its results differ from ` +
+    'the history and from rule try --from. Add "time: value.timeMs", which resets its state once'
+  );
+}
