@@ -15,3 +15,11 @@ export const deviceTopics = {
 export const deviceLevels: ReadonlySet<string> = new Set(
   Object.values(deviceTopics).map((one) => one.replace('/', '')),
 );
+
+/** Which device each of these topics belongs to. */
+export const jsonTopicOwners: readonly { readonly topic: string; readonly device: string }[] = Object.values(
+  deviceTopics,
+).map((what) => ({
+  topic: `{product}/{device}/${what.replace('/', '/#')}`,
+  device: '{product}/{device}',
+}));

@@ -1,5 +1,6 @@
 import { Listeners } from '../../core/listeners.js';
 import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
+import { jsonTopicOwners } from './device-topics.js';
 
 /** Says which device some MQTT topics belong to. The rights of a device with a password, and the right `devices` of an account, follow from it. */
 export interface TopicOwner {
@@ -13,6 +14,8 @@ export interface TopicOwner {
   readonly parentProduct?: string | undefined;
   /** @internal A device has announced this topic, which is no template. It limits the right `devices`, and gives nobody a right. */
   readonly isAnnounced?: boolean | undefined;
+  /** @internal Tenants cannot use its protocol, so for them it is an ordinary topic. */
+  readonly isOfOperator?: boolean | undefined;
 }
 
 /** An entry with its patterns. */
@@ -52,6 +55,12 @@ export class TopicOwners {
       const senders = owner.senders?.map((one) => new DeviceTemplate(one)) ?? (device.isOne ? [device] : []);
       return { owner, device, senders, filter: templateToFilter(owner.topic), pattern: templateToPattern(owner.topic) };
     });
+  }
+
+  /** The topics as they are inside a tenant, where those of JSON come first. `undefined` if tenants have no others. */
+  forTenants(): TopicOwners | undefined {
+    const owners = this.#entries.map(({ owner }) => owner).filter(({ isOfOperator }) => isOfOperator !== true);
+    return owners.length === 0 ? undefined : new TopicOwners([...jsonTopicOwners, ...owners]);
   }
 
   /** `product/id`. The id, or both parts, are empty if the topic does not name them. `undefined` if it is no topic of this protocol. */
@@ -143,6 +152,8 @@ function takesParent({ owner: { parentProduct }, device }: Entry, parent: string
 /** The topics of the protocols that the brokers of the cluster speak. They change without a revocation, so code that keeps a decision MUST listen. */
 export class ClusterTopics {
   readonly changed: Listeners<void> = new Listeners();
+  /** @internal The same for the accounts of tenants. */
+  readonly ofTenants: { protocols: readonly TopicOwners[] } = { protocols: [] };
   #protocols: readonly TopicOwners[] = [];
 
   get protocols(): readonly TopicOwners[] {
@@ -151,6 +162,7 @@ export class ClusterTopics {
 
   set(protocols: readonly TopicOwners[]): void {
     this.#protocols = protocols;
+    this.ofTenants.protocols = protocols.flatMap((protocol) => protocol.forTenants() ?? []);
     this.changed.tell();
   }
 }

@@ -26,6 +26,8 @@ export function createBrokerDevices(
     const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
     logger.warn(text, { topic: topic.slice(0, 200) });
   };
-  const isPrivateTopic = (topic: string): boolean => protocol?.isPrivateTopic?.(topic) === true;
+  const ofTenants = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
+  const isPrivateTopic = (topic: string, tenant: string | undefined): boolean =>
+    (tenant === undefined ? protocol : ofTenants)?.isPrivateTopic?.(topic) === true;
   return { accept, hasJson, findCommandsIn, isPrivateTopic, reportUnwanted, replay: new RetainedReplay() };
 }

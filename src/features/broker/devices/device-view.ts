@@ -41,7 +41,7 @@ export interface BrokerDevices {
   /** False if the protocol does not include that of JSON. The devices of a tenant always speak it. */
   readonly hasJson?: boolean;
   /** See `DeviceProtocol.isPrivateTopic`. */
-  readonly isPrivateTopic?: (topic: string) => boolean;
+  readonly isPrivateTopic?: (topic: string, tenant: string | undefined) => boolean;
   /** The option of the gateway. The broker waits at least this long for the outcome of a message. */
   readonly acknowledgeTimeoutMs?: number | undefined;
   /** The topics of its protocol. */
@@ -189,15 +189,19 @@ export class DeviceView implements DeviceClient {
   /** Whether the client may publish on a topic that is not its own, because `onMessage` checks the device. Wills and delayed messages have no such check. */
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
-    if (this.#findChild?.(topic) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(topic);
+    if (!topic.startsWith(this.#root)) return false;
+    const own = this.#toOwn(topic);
+    if (this.#findChild?.(own) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(own);
     const { devices } = principal.scope;
-    const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), topic);
+    const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), own);
     return isShared === true && principal.allowsAtGateway('mqtt-publish', topic);
   }
 
   #findOrigin(topic: string): DeviceOrigin | undefined {
     const child = this.#findChild?.(topic);
-    return child === undefined ? undefined : { device: nameToRef(child), via: nameToRef(this.user ?? '') };
+    return child === undefined
+      ? undefined
+      : { device: nameToRef(toClusterName(this.tenant, child)), via: nameToRef(this.user ?? '') };
   }
 
   findSubscription(topic: string): 'plain' | 'shared' | 'none' {
@@ -214,12 +218,28 @@ export class DeviceView implements DeviceClient {
 
   async #replay(wish: RetainedWish): Promise<void> {
     const [{ readRetained }, { parent }] = [this.#client, wish];
-    const messages = await this.#devices.replay?.find(wish, this.clientId, readRetained);
+    const messages = await this.#devices.replay?.find(this.#toBrokerWish(wish), this.clientId, readRetained);
     for (const { topic, payload } of messages ?? []) {
       if (this.#hasEnded) return;
       const isRetained = parent !== undefined;
-      await this.#handlers?.onMessage({ topic, payload, qos: 0, headers: noHeaders, isRetained, parent });
+      await this.#handlers?.onMessage({
+        topic: this.#toOwn(topic),
+        payload,
+        qos: 0,
+        headers: noHeaders,
+        isRetained,
+        parent,
+      });
     }
+  }
+
+  #toBrokerWish(wish: RetainedWish): RetainedWish {
+    if (this.tenant === undefined) return wish;
+    const topics = wish.topics.map((one) => ({
+      filter: this.#root + one.filter,
+      match: (topic: string) => one.match(this.#toOwn(topic)),
+    }));
+    return { ...wish, topics };
   }
 
   withdraw(command: TransportMessage): boolean {
@@ -241,7 +261,7 @@ export class DeviceView implements DeviceClient {
 
   /** All devices use the topic, or the client may only ask for a secret. So the messages are between it and the gateway. */
   isPrivate(topic: string): boolean {
-    return this.#isEnrolling || this.#devices.isPrivateTopic?.(topic) === true;
+    return this.#isEnrolling || this.#devices.isPrivateTopic?.(this.#toOwn(topic), this.tenant) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
@@ -286,8 +306,9 @@ export class DeviceView implements DeviceClient {
   #onSharedSubscribe(text: string, qos: Qos): void {
     const wish = parseFilter(text);
     if (wish?.group === undefined || !this.#principal.allows('mqtt-subscribe', wish)) return;
-    if (this.#open()?.onSharedSubscribe?.(wish.filter) !== 'granted') return;
-    (this.#filters ??= new SmallMap()).set(text, { filter: wish.filter, isShared: true, qos, mayOnlyWatch: true });
+    const filter = this.#toOwn(wish.filter);
+    if (this.#open()?.onSharedSubscribe?.(filter) !== 'granted') return;
+    (this.#filters ??= new SmallMap()).set(text, { filter, isShared: true, qos, mayOnlyWatch: true });
   }
 
   #findFilters(topic: string): readonly CommandFilter[] {

@@ -28,36 +28,41 @@ export class DeviceRights {
   readonly #node: HostNode;
   /** `undefined` if the broker speaks only JSON. */
   readonly #owners: TopicOwners | undefined;
+  readonly #ownersInTenants: TopicOwners | undefined;
   readonly #logLimit = new KeyLimit(logPeriodMs, loggedMax);
 
   constructor({ node, protocol }: Pick<LoginDeps, 'node' | 'protocol'>) {
     const owners = listBrokerTopics(protocol);
     this.#node = node;
     this.#owners = owners.length === 0 ? undefined : new TopicOwners(owners);
+    this.#ownersInTenants = this.#owners?.forTenants();
   }
 
   /** Whether a user name can be that of a device with topics. */
   isDevice(user: string): boolean {
-    return hasOwnTopics(user) || this.#owners?.hasSender(user) === true;
+    return hasOwnTopics(user) || this.#ownersOf(user)?.hasSender(toOwnName(user)) === true;
+  }
+
+  #ownersOf(device: string): TopicOwners | undefined {
+    return findTenant(device) === undefined ? this.#owners : this.#ownersInTenants;
   }
 
   /** The topics below its name, those that the protocol maps to it or to its children, and the `shared` ones. */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
-    // The devices of a tenant speak JSON.
-    const owners = findTenant(device) === undefined ? this.#owners : undefined;
-    const root = hasOwnTopics(device) ? `${toOwnName(device)}/` : undefined;
+    const [owners, own] = [this.#ownersOf(device), toOwnName(device)];
+    const root = hasOwnTopics(device) ? `${own}/` : undefined;
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
     // Most devices use the same topic again.
     let allowed: string | undefined;
     const findChild =
-      owners?.mayBeParent(device) === true
-        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(device, topic))
+      owners?.mayBeParent(own) === true
+        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(own, topic))
         : undefined;
     return {
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
         if (topic === allowed || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
-        if (owners?.mayPublish(device, topic) === true) {
+        if (owners?.mayPublish(own, topic) === true) {
           allowed = topic;
           return true;
         }
@@ -68,9 +73,9 @@ export class DeviceRights {
         isBelow(filter) ||
         shared?.maySubscribe(filter, group) === true ||
         // The member of a group would take the messages of other devices.
-        (group === undefined && owners?.maySubscribe(device, filter) === true) ||
+        (group === undefined && owners?.maySubscribe(own, filter) === true) ||
         this.#refuseTopic(device, 'subscribe to', filter, owners),
-      mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(device, topic) === true,
+      mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(own, topic) === true,
     };
   }
 
@@ -92,7 +97,8 @@ export class DeviceRights {
   }
 
   #refuseTopic(device: string, use: string, topic: string, owners: TopicOwners | undefined): false {
-    const other = findTenant(device) === undefined ? ', or map this one to it in a profile' : '';
+    const other =
+      findTenant(device) === undefined ? ', or map this one to it in a profile' : ', or ask the operator for a profile';
     const remedy =
       owners?.claims(topic) === true
         ? 'it is for another device, and a parent needs viaProduct in the profile'

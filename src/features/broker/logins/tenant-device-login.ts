@@ -3,17 +3,19 @@ import { Principal } from '../../../cluster/access/principal.js';
 import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
 import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import type { Admission, Authenticate } from '../../devices/api/device.js';
-import { badCredentials } from '../access.js';
+import { badCredentials, type BrokerRights } from '../access.js';
 import { admissionToGrants, keepPass, type Login, type Verdict } from '../access/admitted.js';
 import type { DeviceRights } from './device-rights.js';
-import { hasOwnTopics } from './has-own-topics.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
+import type { LoginPass } from '../../devices/api/login-pass.js';
 
 /** What the login of a tenant's device needs. `revocations` are those of the devices. */
 export interface TenantDeviceDeps {
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
-  readonly rights: DeviceRights;
+  readonly rights: Pick<DeviceRights, 'isDevice'> & {
+    of(device: string, pass: LoginPass | undefined): BrokerRights & { readonly pass?: LoginPass | undefined };
+  };
 }
 
 /** Adds the devices of tenants to the login `devices`. Their user is the name that they have in the cluster. */
@@ -22,7 +24,7 @@ export function withTenantDevices(login: Login, authenticate: Authenticate, deps
     const { user = '' } = attempt;
     const name = findTenant(user);
     if (name === undefined) return login(attempt);
-    if (!hasOwnTopics(user)) return badCredentials;
+    if (!deps.rights.isDevice(user)) return badCredentials;
     return admitTenantDevice(deps, name, async () => {
       const admission = await authenticate(attempt);
       return admission.kind === 'refused' ? admission : { ...admission, user };
@@ -44,13 +46,14 @@ export async function admitTenantDevice(
   const admission = await check();
   if (admission.kind === 'refused') return admission;
   const { pass, user = '' } = admission;
-  if (findTenant(user) !== name || !hasOwnTopics(user)) return badCredentials;
+  if (findTenant(user) !== name || !rights.isDevice(user)) return badCredentials;
   const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
   const facts = { name: user, scope: { tenant }, revoked };
   if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
+  const granted = rights.of(user, pass);
   const grants = admissionToGrants({
     allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
-    ...rights.of(user, pass),
+    ...granted,
   });
-  return { kind: 'admitted', user, principal: keepPass(new Principal({ ...facts, grants }), pass) };
+  return { kind: 'admitted', user, principal: keepPass(new Principal({ ...facts, grants }), granted.pass ?? pass) };
 }

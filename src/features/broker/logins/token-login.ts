@@ -4,14 +4,14 @@ import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';
-import { enrolMs, type LoginPass, provisionUser } from '../../devices/api/login-pass.js';
+import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
 import { hasProvisioning } from '../../devices/api/provisioning.js';
-import { badCredentials, type BrokerRights, nextLogin } from '../access.js';
+import { badCredentials, nextLogin } from '../access.js';
 import type { Login, LoginAnswer, Verdict } from '../access/admitted.js';
 import { DeviceRights } from './device-rights.js';
 import { admitEnrolling } from './enrolling-client.js';
 import type { LoginDeps } from './login-deps.js';
-import { admitTenantDevice } from './tenant-device-login.js';
+import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.js';
 
 /** The logins whose user name is a token. */
 export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
@@ -29,9 +29,10 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
   const rights = new DeviceRights({ node, protocol });
   const byToken = rights.withClientIds(
-    checkTokens(node, givesOwnTopics ? rights : undefined, (device, pass) =>
-      givesOwnTopics ? rights.of(device, pass, isThingsBoard ? shared : undefined) : shared,
-    ),
+    checkTokens(node, {
+      isDevice: (user) => rights.isDevice(user),
+      of: (device, pass) => (givesOwnTopics ? rights.of(device, pass, isThingsBoard ? shared : undefined) : shared),
+    }),
   );
   return (attempt) => {
     const { user = '', clientId, password } = attempt;
@@ -43,12 +44,8 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   };
 }
 
-/** The user name is the secret `accessToken` of a device, and there is no password. Without `ofTenants` it admits no device of a tenant. */
-function checkTokens(
-  node: HostNode,
-  ofTenants: DeviceRights | undefined,
-  rightsOf: (device: string, pass: LoginPass | undefined) => BrokerRights,
-): Login {
+/** The user name is the secret `accessToken` of a device, and there is no password. */
+function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
@@ -60,9 +57,9 @@ function checkTokens(
         password: secret,
         isToken: true,
       });
-      if (admission.kind === 'admitted') return { ...admission, ...rightsOf(admission.user ?? '', admission.pass) };
+      if (admission.kind === 'admitted') return { ...admission, ...rights.of(admission.user ?? '', admission.pass) };
       // Only now, because the token of another device may have an `@` too, and no tenant may take its place.
-      const verdict = ofTenants && isWrong(admission) ? await checkTenantToken(node, user, ofTenants) : admission;
+      const verdict = isWrong(admission) ? await checkTenantToken(node, user, rights) : admission;
       return isWrong(verdict) ? nextLogin : verdict;
     };
     // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
@@ -78,7 +75,7 @@ function checkTokens(
 }
 
 /** The device of a tenant adds the tenant to its token, as an account does to its name: `TOKEN@acme`. */
-async function checkTenantToken(node: HostNode, user: string, rights: DeviceRights): Promise<Verdict> {
+async function checkTenantToken(node: HostNode, user: string, rights: TenantDeviceDeps['rights']): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;
   const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), rights };

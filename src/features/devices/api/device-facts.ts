@@ -9,6 +9,7 @@ import { askForLabels } from './follow-labels.js';
 import type { OrderedValues } from '../../../core/report-order.js';
 
 export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
+export { findOwnRow } from '../tenant-calls.js';
 export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.js';
 export { findGoodValues } from '../directory/good-values.js';
 

@@ -47,7 +47,7 @@ export interface DeviceClient {
   readonly isPooled?: boolean | undefined;
   /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
   readonly hasOtherTopics?: boolean | undefined;
-  /** The tenant of its login. It then speaks the JSON protocol, and `allows` gets the tenant's own names. */
+  /** The tenant of its login. `allows` then gets the tenant's own names. */
   readonly tenant?: string | undefined;
   /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
   readonly takesCommands?: boolean | undefined;
@@ -420,6 +420,8 @@ export interface DeviceProtocol {
   readonly listAnnounced?: (() => readonly TopicOwner[]) | undefined;
   /** @internal The products for whose reports it declares a time. */
   readonly timedProducts?: readonly string[] | undefined;
+  /** @internal Its parts that the clients of tenants can use beside JSON. They get the tenant's own names, so they MUST keep their state by client or by tenant. */
+  readonly forTenants?: readonly DeviceProtocol[] | undefined;
   /** How TCP bytes are cut, if the listener does not say it. */
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */

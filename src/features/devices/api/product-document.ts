@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { readProductInSlices } from '../models/read-product.js';
@@ -6,7 +6,14 @@ import { placeError } from '../products/yaml-documents.js';
 import type { ProductModel } from './product.js';
 
 /** Throws if the document of a product is wrong. */
-export function* readProductDocument({ name, fields, texts, source, tenant }: ResourceDocument): Sliced<ProductModel> {
+export function* readProductDocument({
+  name,
+  fields,
+  texts,
+  source,
+  tenant,
+  isDraft,
+}: ResourceDocument): Sliced<ProductModel> {
   let model: ProductModel;
   try {
     model = yield* readProductInSlices(
@@ -17,6 +24,13 @@ export function* readProductDocument({ name, fields, texts, source, tenant }: Re
     );
   } catch (error) {
     throw placeError(source, [], error);
+  }
+  // A request with a key names no tenant. A stored product still starts, because its other fields work.
+  if (tenant !== undefined && isDraft === true && readField(fields['provisioning'], 'key') !== undefined) {
+    throw new ClusterError(
+      'invalid-options',
+      'provisioning.key: the devices of a tenant cannot use the provisioning of ThingsBoard; remove the field',
+    );
   }
   // That login finds a device by its id alone, among the products of all tenants.
   if (tenant === undefined || model.login === undefined) return model;

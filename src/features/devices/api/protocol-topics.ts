@@ -10,7 +10,9 @@ import type { DeviceProtocol } from './device.js';
 
 /** The topics that the protocol of a broker declares. It is empty for JSON alone, whose topics every node knows. */
 export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
-  return protocol === undefined || protocol.name === 'json' ? [] : (protocol.topics ?? []);
+  if (protocol === undefined || protocol.name === 'json') return [];
+  const shared = new Set(protocol.forTenants?.flatMap(({ topics = [] }) => topics));
+  return Array.from(protocol.topics ?? [], (owner) => (shared.has(owner) ? owner : { ...owner, isOfOperator: true }));
 }
 
 /** Tells all nodes the topics of a broker, until the returned function is called. Its messages reach the accounts at each node. */

@@ -11,6 +11,7 @@ import { fullText } from './registrations.js';
 import { hasPlainSecret, openEntry } from './sealed-secrets.js';
 import { OverlapEnds } from './secrets/overlap-ends.js';
 import { thrownToFields } from '../../../core/handler-bugs.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
 export interface Applicant {
@@ -89,7 +90,8 @@ export class DeviceLogins {
   #findRegistrar({ device, via }: Applicant): string | undefined {
     if (via === undefined) return undefined;
     const products = this.#context.products.find(via.product)?.model.registersChildren ?? [];
-    return products.includes(device.product) ? refToName(via) : undefined;
+    const tenant = findTenant(via.product);
+    return products.some((product) => toClusterName(tenant, product) === device.product) ? refToName(via) : undefined;
   }
 
   /** The first login with an issued secret ends the right of the product's secret. Another client may have just replaced it. */

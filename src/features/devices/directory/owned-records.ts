@@ -1,14 +1,15 @@
 import { deviceTopic } from '../api/device-topic.js';
 import type { PlacedRole, ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceWanted } from '../api.js';
-import { toStateEvent } from './device-info.js';
+import { type StateEvent, toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import { type DeviceRecord, type DirectoryWire, readHead, type RecordHead } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './work-throttle.js';
 import { SortedNames } from './lists/sorted-names.js';
 import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { findOwnRow } from '../tenant-calls.js';
 
 /** A record before and after a change. */
 export interface RecordUpdate {
@@ -124,7 +125,7 @@ export class OwnedRecords {
     for (const { name, before, after } of revised) {
       if (!isChanged(before, after) && !hasOtherWanted(before, after)) continue;
       context.count('changed');
-      announce(context, stateTopic(nameToRef(name)), name, toStateEvent(name, after));
+      this.#announceState(toStateEvent(name, after));
     }
   }
 
@@ -133,6 +134,15 @@ export class OwnedRecords {
     const ref = nameToRef(name);
     const value = { product: toOwnName(ref.product), device: ref.id, timeMs: this.#context.clock.wallMs(), ...more };
     announce(this.#context, `${deviceTopic(ref)}/${kind}`, name, value);
+  }
+
+  /** Nodes and the operator follow all devices on one topic. A tenant gets the event again, with its own names. */
+  #announceState(event: StateEvent): void {
+    const { device: name } = event;
+    announce(this.#context, stateTopic(nameToRef(name)), name, event);
+    const tenant = findTenant(name);
+    const own = tenant === undefined ? undefined : findOwnRow(event, tenant);
+    if (own !== undefined) announce(this.#context, busRootOf(tenant) + stateTopic(nameToRef(own.device)), name, own);
   }
 
   #sizeOf(name: string): number {

@@ -262,7 +262,7 @@ export class DeviceGateway implements Startable {
 
   #grants(client: DeviceClient, inbox: DeviceInbox, filter: string): boolean {
     const isGranted = this.#protocol.grantsFilter(filter, client);
-    if (isGranted && client.tenant === undefined && /[+#]/.test(filter)) this.#servers.add(client, inbox);
+    if (isGranted && /[+#]/.test(filter)) this.#servers.add(client, inbox);
     return isGranted;
   }
 
@@ -324,7 +324,7 @@ export class DeviceGateway implements Startable {
       clock,
       protocol: { hostState },
     } = this.#deps;
-    if (hostState?.isInFilter(filter) !== true || client.isPooled === true) return;
+    if (hostState?.isInFilter(filter) !== true || client.isPooled === true || client.tenant !== undefined) return;
     clock.afterTurn(() => {
       const payload = hostState.write(true, clock.wallMs());
       client

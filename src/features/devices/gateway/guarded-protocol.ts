@@ -12,7 +12,8 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
-import { tenantProtocol } from './tenant-protocol.js';
+import { TenantProtocol } from './tenant-protocol.js';
+import { findTenant } from '../../../core/tenant-names.js';
 
 /**
  * Protects the gateway from a program's protocol, whose input comes from devices. An exception, or a result that `DeviceProtocol` does not allow,
@@ -22,6 +23,7 @@ export class GuardedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly #protocol: DeviceProtocol;
   readonly #logger: Logger;
+  #ofTenants: DeviceProtocol | undefined;
 
   constructor(protocol: DeviceProtocol, logger: Logger) {
     this.name = protocol.name;
@@ -70,7 +72,7 @@ export class GuardedProtocol implements DeviceProtocol {
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     try {
-      const message = this.#of(client).encode(device, command, client);
+      const message = this.#of(client ?? { tenant: findTenant(device.product) }).encode(device, command, client);
       if (isFault(message) || isTransportMessage(message)) return message;
       return this.#fail('encode', 'it returned neither a message nor a fault');
     } catch (error) {
@@ -78,8 +80,8 @@ export class GuardedProtocol implements DeviceProtocol {
     }
   }
 
-  #of(client: DeviceClient | undefined): DeviceProtocol {
-    return client?.tenant === undefined ? this.#protocol : tenantProtocol;
+  #of({ tenant }: Pick<DeviceClient, 'tenant'>): DeviceProtocol {
+    return tenant === undefined ? this.#protocol : (this.#ofTenants ??= new TenantProtocol(this.#protocol));
   }
 
   #check(decoded: Decoded, client: DeviceClient): Decoded {

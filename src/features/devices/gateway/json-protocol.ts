@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { deviceTopics } from '../../../cluster/access/device-topics.js';
+import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.js';
 import { isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import { parseJson } from '../../../core/parse-json.js';
@@ -16,7 +16,6 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
-import { toClusterName } from '../../../core/tenant-names.js';
 import { decodeQuestion, questionNames } from './json-questions.js';
 
 /**
@@ -38,10 +37,7 @@ export class JsonProtocol implements DeviceProtocol {
     `+/+/${eventPrefix}+`,
     `+/+/${deviceTopics.reply}`,
   ];
-  readonly topics: readonly TopicOwner[] = Object.values(deviceTopics).map((what) => ({
-    topic: `{product}/{device}/${what.replace('/', '/#')}`,
-    device: '{product}/{device}',
-  }));
+  readonly topics: readonly TopicOwner[] = jsonTopicOwners;
   readonly isJson = true;
 
   decode(message: TransportMessage, client?: DeviceClient): DecodedItem | DeviceFault {
@@ -52,7 +48,7 @@ export class JsonProtocol implements DeviceProtocol {
     const device = findDevice(topic.slice(0, productEnd), topic.slice(productEnd + 1, deviceEnd));
     if (device === undefined) return topicFault(topic);
     const what = topic.slice(deviceEnd + 1);
-    if (what === deviceTopics.report) return decodeReport(device, message, client);
+    if (what === deviceTopics.report) return decodeReport(device, message);
     if (what === deviceTopics.reply) return withSender(device, decodeReply(device, payload));
     if (what.startsWith(askPrefix)) return decodeAsk(device, what.slice(askPrefix.length), message, client);
     const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
@@ -112,23 +108,18 @@ function isName(level: string | undefined): level is string {
 
 /** Another broker would give the answer to all its subscribers, and a retained question has been answered before. */
 function decodeAsk(
-  own: DeviceRef,
+  device: DeviceRef,
   name: string,
   { topic, payload, isRetained }: TransportMessage,
   client: DeviceClient | undefined,
 ): DecodedItem | DeviceFault {
   if (!questionNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicFault(topic);
   const read = payload.length === 0 ? { value: {} } : readJson(payload);
-  const device = { product: toClusterName(client?.tenant, own.product), id: own.id };
   const decoded = 'fault' in read ? read : decodeQuestion(device, name, read.value);
-  return 'fault' in decoded ? { ...decoded, sender: own } : decoded;
+  return 'fault' in decoded ? { ...decoded, sender: device } : decoded;
 }
 
-function decodeReport(
-  device: DeviceRef,
-  { payload, isPreview }: TransportMessage,
-  client: DeviceClient | undefined,
-): DecodedItem | DeviceFault {
+function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessage): DecodedItem | DeviceFault {
   const read = readJson(payload);
   if ('fault' in read) return withSender(device, read);
   const { value } = read;
@@ -138,7 +129,7 @@ function decodeReport(
     return withSender(device, payloadFault(why));
   }
   if (isPreview === true) return { kind: 'report', device, properties: {} };
-  return readList({ product: toClusterName(client?.tenant, device.product), id: device.id }, value);
+  return readList(device, value);
 }
 
 function readList(device: DeviceRef, readings: readonly Readonly<Record<string, unknown>>[]): DecodedItem {

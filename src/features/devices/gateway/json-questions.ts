@@ -1,7 +1,6 @@
 import { deviceTopics } from '../../../cluster/access/device-topics.js';
 import { isRecord } from '../../../config/faults.js';
 import { textToBytes } from '../../../core/text.js';
-import { toOwnName } from '../../../core/tenant-names.js';
 import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
 import type { ServiceQuestion } from '../api/service-questions.js';
 
@@ -12,7 +11,7 @@ export const questionNames: ReadonlySet<string> = new Set(['wanted', 'file', 'fi
 const idLengthMax = 128;
 const ticketLengthMax = 4096;
 
-/** Reads a question of the JSON protocol. Its answer has the topic as the device knows it. */
+/** Reads a question of the JSON protocol. */
 export function decodeQuestion(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
   if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
   const { id } = input;
@@ -21,7 +20,7 @@ export function decodeQuestion(device: DeviceRef, name: string, input: unknown):
   }
   const asks = readInput(name, input);
   if ('fault' in asks) return asks;
-  const topic = `${toOwnName(device.product)}/${device.id}/${deviceTopics.answer}${name}`;
+  const topic = `${device.product}/${device.id}/${deviceTopics.answer}${name}`;
   return { kind: 'more', needs: { device, asks }, read: (facts) => (facts ? toAnswer(topic, id, facts) : []) };
 }
 

@@ -256,9 +256,9 @@ export class OnlineDevices {
   }
 }
 
-/** A device without a connection fetches its commands itself, and a tenant has no protocol for many devices. */
-function mayBeServer({ onlineForMs, hasOtherTopics, tenant }: DeviceClient): boolean {
-  return tenant === undefined && (onlineForMs === undefined || hasOtherTopics === true);
+/** A device without a connection fetches its commands itself. */
+function mayBeServer({ onlineForMs, hasOtherTopics }: DeviceClient): boolean {
+  return onlineForMs === undefined || hasOtherTopics === true;
 }
 
 /** The key that keeps the messages of one device in order. */

@@ -1,29 +1,124 @@
-import { toClusterName, toOwnName } from '../../../core/tenant-names.js';
-import type { DeviceClient, DeviceProtocol, DeviceRef } from '../api/device.js';
+import { findTenant, readLoginName, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import type {
+  Decoded,
+  DecodedItem,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceOrigin,
+  DeviceProtocol,
+  DeviceRef,
+  DirectoryAnswer,
+  EncodedCommand,
+  TransportMessage,
+} from '../api/device.js';
+import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { JsonProtocol } from './json-protocol.js';
 
-const json = new JsonProtocol();
-
 /**
- * The protocol of every client of a tenant: JSON, with the names that the tenant's products have in the cluster. Other protocols remember
- * things by the names of devices, and two tenants would share those.
+ * The protocol of the clients of tenants: JSON, and `forTenants` of the broker's protocol. These see only the tenant's own names. Each device in
+ * their results gets its name in the cluster here, so no payload can name a device outside the tenant.
  */
-export const tenantProtocol: DeviceProtocol = {
-  name: json.name,
-  decode: (message, client) => {
-    const decoded = json.decode(message, client);
-    // A question and a list of readings have the name in the cluster already.
-    if ('kind' in decoded && !('device' in decoded)) return decoded;
-    if (!('fault' in decoded)) return { ...decoded, device: toClusterRef(decoded.device, client) };
-    return decoded.sender === undefined ? decoded : { ...decoded, sender: toClusterRef(decoded.sender, client) };
-  },
-  findCommandTarget: (filter, client) => {
-    const device = json.findCommandTarget(filter);
+export class TenantProtocol implements DeviceProtocol {
+  readonly name: string;
+  readonly #inner: DeviceProtocol;
+  /** Protocols keep their state by the client, so each has one view. JSON alone needs none. */
+  readonly #views: WeakMap<DeviceClient, DeviceClient> | undefined;
+
+  constructor({ forTenants = [] }: DeviceProtocol) {
+    const hasOthers = forTenants.length > 0;
+    this.#inner = hasOthers ? new CombinedProtocol([createFirstJson(forTenants), ...forTenants]) : new JsonProtocol();
+    this.#views = hasOthers ? new WeakMap() : undefined;
+    this.name = this.#inner.name;
+  }
+
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    return toClusterDecoded(this.#inner.decode(message, this.#viewOf(client)), client);
+  }
+
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    const device = this.#inner.findCommandTarget(filter, this.#viewOf(client));
     return device && toClusterRef(device, client);
-  },
-  encode: ({ product, id }, command) => json.encode({ product: toOwnName(product), id }, command),
-};
+  }
+
+  grantsFilter(filter: string, client: DeviceClient): boolean {
+    return this.#inner.grantsFilter?.(filter, this.#viewOf(client)) === true;
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    const via = command.via && toOwnRef(command.via);
+    return this.#inner.encode(toOwnRef(device), { ...command, via }, client && this.#viewOf(client));
+  }
+
+  #viewOf(client: DeviceClient): DeviceClient {
+    if (this.#views === undefined) return client;
+    let view = this.#views.get(client);
+    if (view === undefined) this.#views.set(client, (view = toOwnClient(client)));
+    return view;
+  }
+}
+
+/** JSON is asked first, so that no profile of the operator changes what a tenant's JSON devices say. Only a filter such as `cmnd/plug/#` is left to the others. */
+function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
+  const json = new JsonProtocol();
+  const isOfOthers = (filter: string, client: DeviceClient): boolean =>
+    filter.split('/').length === 3 &&
+    others.some((other) => other.claimsFilter?.(filter) === true && other.grantsFilter?.(filter, client) === true);
+  return {
+    name: json.name,
+    filters: json.filters,
+    decode: (message, client) => json.decode(message, client),
+    encode: (device, command) => json.encode(device, command),
+    findCommandTarget: (filter, client) => (isOfOthers(filter, client) ? undefined : json.findCommandTarget(filter)),
+  };
+}
+
+function toOwnClient(client: DeviceClient): DeviceClient {
+  const { clientId, remote, tenant, user = '' } = client;
+  return {
+    clientId: toOwnName(clientId),
+    user: findTenant(user) === undefined ? readLoginName(user).account : toOwnName(user),
+    remote,
+    tenant,
+    allows: (device) => client.allows(device),
+    listen: (handlers) => client.listen(handlers),
+    send: (message) => client.send(message),
+    close: (reason, why) => client.close(reason, why),
+    replayRetained: ({ topics, parent }) =>
+      client.replayRetained?.({ topics, ...(parent && { parent: toClusterRef(parent, client) }) }),
+  };
+}
+
+function toClusterDecoded(decoded: Decoded, client: DeviceClient): Decoded {
+  if ('kind' in decoded) return toClusterItem(decoded, client);
+  if (!('fault' in decoded)) return decoded.map((item) => toClusterItem(item, client));
+  return decoded.sender === undefined ? decoded : { ...decoded, sender: toClusterRef(decoded.sender, client) };
+}
+
+function toClusterItem(item: DecodedItem, client: DeviceClient): DecodedItem {
+  if (item.kind === 'send') return item;
+  if (item.kind !== 'more') return toClusterOrigin(item, client);
+  return {
+    kind: 'more',
+    ...(item.needs && { needs: toClusterOrigin(item.needs, client) }),
+    read: (facts) => toClusterDecoded(item.read(facts && toOwnAnswer(facts)), client),
+  };
+}
+
+function toClusterOrigin<Origin extends DeviceOrigin>(origin: Origin, client: DeviceClient): Origin {
+  const { device, via } = origin;
+  return { ...origin, device: toClusterRef(device, client), via: via && toClusterRef(via, client) };
+}
+
+function toOwnAnswer(facts: DirectoryAnswer): DirectoryAnswer {
+  if (facts.products === undefined) return facts;
+  return { ...facts, products: new Map(Array.from(facts.products, ([id, product]) => [id, toOwnName(product)])) };
+}
 
 function toClusterRef({ product, id }: DeviceRef, { tenant }: DeviceClient): DeviceRef {
   return { product: toClusterName(tenant, product), id };
+}
+
+function toOwnRef({ product, id }: DeviceRef): DeviceRef {
+  return { product: toOwnName(product), id };
 }

@@ -26,6 +26,7 @@ import { findJson, isName, nameLengthMax, payloadFault, valueToPayload, withFaul
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
 import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
+import { toClusterName } from '../../../core/tenant-names.js';
 
 /** Runs a profile. The first entry whose topic and condition fit reads a message, or writes a command. */
 export class ProfileProtocol implements DeviceProtocol {
@@ -64,6 +65,10 @@ export class ProfileProtocol implements DeviceProtocol {
       fault: 'topic-invalid',
       why: `no entry of ${this.name} fits; it reads ${this.filters.join(', ')}`,
     };
+  }
+
+  get forTenants(): readonly DeviceProtocol[] {
+    return [this];
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
@@ -213,7 +218,10 @@ export class ProfileProtocol implements DeviceProtocol {
     if (this.#childTopics.length > 0 && message.isRetained !== true) this.#replayChildren(items[0], client);
     const counter = entry.changed?.(scope) ?? null;
     if (counter === null || message.isPreview === true || !client.allows(origin.device)) return items;
-    const key = `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`;
+    const key = toClusterName(
+      client.tenant,
+      `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`,
+    );
     const [last, next] = [this.#counters.get(key), toJson(counter).slice(0, 256)];
     // A retained message can be older than the last live one.
     if (message.isRetained !== true || last === undefined) this.#counters.set(key, next);

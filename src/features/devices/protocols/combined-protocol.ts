@@ -22,6 +22,7 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly filters: readonly string[];
   readonly topics: readonly TopicOwner[];
   readonly timedProducts: readonly string[];
+  readonly forTenants: readonly DeviceProtocol[];
   readonly needsLogin: boolean;
   readonly needsAllMessages: boolean;
   readonly isJson: boolean;
@@ -43,6 +44,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
     this.filters = widestFilters(protocols.flatMap(({ filters = [] }) => filters));
     this.timedProducts = protocols.flatMap(({ timedProducts = [] }) => timedProducts);
+    this.forTenants = protocols.flatMap(({ forTenants = [] }) => forTenants);
     this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
     this.needsAllMessages = protocols.some(({ needsAllMessages }) => needsAllMessages === true);
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;

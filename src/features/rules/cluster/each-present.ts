@@ -10,7 +10,7 @@ import {
 import type { HostNode } from '../../../host/host-node.js';
 import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { eachRetained } from '../../broker/api/each-retained.js';
-import { eachSelected, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
+import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import { isOlderValue, type OrderedValues, orderHeader, orderToHeader } from '../../../core/report-order.js';
@@ -32,8 +32,7 @@ export async function* eachPresent(
     const segments = topicToSegments(topic);
     return patterns.some(({ text }) => matchesPattern(text, segments));
   };
-  // A tenant gets no events on /device-state.
-  const ofDevices = [...below('device'), ...(tenant === undefined ? below('device-state') : [])];
+  const ofDevices = [...below('device'), ...below('device-state')];
   if (ofDevices.length > 0 && hasDirectory(node)) {
     const selectors = [...new Set(ofDevices.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
@@ -95,10 +94,12 @@ function toTopics(
   info: DeviceInfo,
   goneParents: ReadonlySet<string>,
 ): PresentTopic[] {
-  const { device, state, sinceMs, reason, via, edge, labels, parent } = info;
+  const own = tenant === undefined ? info : findOwnRow(info, tenant);
+  if (own === undefined) return [];
+  const { device, state, sinceMs, reason, via, edge, labels, parent } = own;
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
-  if (tenant === undefined && sinceMs !== undefined) {
+  if (sinceMs !== undefined) {
     const wanted = info.wanted && { version: info.wanted.version, state: info.wanted.state };
     const whole = withoutUndefined({
       device,
@@ -120,9 +121,9 @@ function toTopics(
     });
   }
   // The reports of an edge with a prefix come on other topics.
-  if (findTenant(device) === tenant && !id.includes('/')) {
-    const read = async () => toReports(device, await readLatest(node, device));
-    topics.push({ topic: reportTopic({ product: toOwnName(product), id }), read });
+  if (findTenant(info.device) === tenant && !id.includes('/')) {
+    const read = async () => toReports(info.device, await readLatest(node, info.device));
+    topics.push({ topic: reportTopic({ product, id }), read });
   }
   return topics;
 }

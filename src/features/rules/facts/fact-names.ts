@@ -26,9 +26,8 @@ export function findTopicDevice(rule: string, topic: string): string | undefined
   if (plain !== undefined) return toClusterName(findTenant(rule), plain);
   const [, stateProduct, stateId] = stateTopic.exec(topic) ?? [];
   if (stateProduct !== undefined && stateId !== undefined) {
-    // A tenant gets no such events from the directory.
-    const ref = { product: segmentToText(stateProduct), id: segmentToText(stateId) };
-    return findTenant(rule) === undefined ? findName(ref) : undefined;
+    const product = toClusterName(findTenant(rule), segmentToText(stateProduct));
+    return findName({ product, id: segmentToText(stateId) });
   }
   const [, named, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
   const own = findTenant(rule);

@@ -49,10 +49,15 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     this.#gateways = new GatewayMessages(clock);
   }
 
+  get forTenants(): readonly DeviceProtocol[] {
+    return [this];
+  }
+
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, payload, response } = message;
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
-    if (topic === provisionTopic) return decodeProvision(payload);
+    // The key names a product of the operator.
+    if (topic === provisionTopic) return client.tenant === undefined ? decodeProvision(payload) : unknownTopic;
     const device = findDevice(client);
     if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
     if (topic.startsWith('v2/fw/')) {
