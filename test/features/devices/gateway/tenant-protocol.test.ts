@@ -102,7 +102,7 @@ describe('the devices of a tenant', function suite() {
   });
 
   it('hide their topics from an account that has other devices', () => {
-    const north = hostOf(site.node).parts.access.principalOf('north@acme', 'tenants');
+    const north = hostOf(site.node).parts.access.principalOf('north@acme', 'translates-tenants');
     const topics = ['plant/m1/data', 'plant/m2/data', 'spBv1.0/g/NDATA/n'];
     assert.deepEqual(
       topics.map((topic) => north.allows('mqtt-read', `$tenant/acme/${topic}`)),
