@@ -40,6 +40,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       hold: {},
       uptime: {
         addGateway: () => () => undefined,
+        addOverloadCheck: () => () => undefined,
         persist: () => undefined,
         findDelayMs: () => 0,
         awaitsDevices: () => false,

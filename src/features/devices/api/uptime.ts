@@ -13,6 +13,8 @@ import { returnMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
 export interface Uptime {
   /** A gateway runs on this node, until the result is called. */
   addGateway(): Unlisten;
+  /** The node does not count as listening while `isOverloaded` says that logins wait, until the result is called. */
+  addOverloadCheck(isOverloaded: () => boolean): Unlisten;
   /** This node has such timers, so it stores the uptime from now on. */
   persist(): void;
   /** By how much to postpone a wait of `waitMs` that has been due for `overdueMs`. Ask again then, because the outage may still last. */
@@ -40,6 +42,7 @@ class NodeUptime implements Uptime {
   readonly #host: FeatureHost;
   readonly #faults: FaultLog;
   readonly #known: UptimeSpans;
+  readonly #overloadChecks = new Set<() => boolean>();
   #offer: { readonly id: string; stop(): void } | undefined;
   /** The peers whose spans were requested since the last outage. */
   #asked: ReadonlySet<string> = new Set();
@@ -71,6 +74,11 @@ class NodeUptime implements Uptime {
     this.#gatewayCount += 1;
     this.#update();
     return () => void (this.#gatewayCount -= 1);
+  }
+
+  addOverloadCheck(isOverloaded: () => boolean): Unlisten {
+    this.#overloadChecks.add(isOverloaded);
+    return () => void this.#overloadChecks.delete(isOverloaded);
   }
 
   persist(): void {
@@ -113,7 +121,8 @@ class NodeUptime implements Uptime {
 
   #advertise(): void {
     const role = this.#gatewayCount > 0 ? 'gateway' : 'node';
-    const id = readinessOf(this.#host).isReady ? role : undefined;
+    const isOverloaded = [...this.#overloadChecks].some((check) => check());
+    const id = readinessOf(this.#host).isReady && !isOverloaded ? role : undefined;
     if (id === this.#offer?.id) return;
     this.#offer?.stop();
     this.#offer = undefined;

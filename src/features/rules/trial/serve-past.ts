@@ -1,6 +1,6 @@
 import { boolean, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
-import { parseYaml } from '../../../config/yaml.js';
+import { parseYaml, withYaml } from '../../../config/yaml.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
@@ -30,7 +30,6 @@ import { fillWire, toTimeout, tryPastWire, usualDeadlineMs } from './past-wires.
 import { type OpenRule, PastTrial } from './past-trial.js';
 import { TrialClock } from './trial-clock.js';
 import { withoutEffects } from './trial-services.js';
-import { withYaml } from '../../../config/yaml.js';
 import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
 import { listTimedProducts } from '../check/product-fit.js';
 
