@@ -103,9 +103,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const stop = async (): Promise<void> => {
     await devices.stop();
     following.unsubscribe();
-    unlisten();
-    unwatch();
-    unlistenTenants();
+    for (const end of [unlisten, unwatch, unlistenTenants]) end();
     ended.stop();
     metrics.stop();
   };

@@ -68,13 +68,12 @@ export async function findWarnings(
   const byTenant = new Map<string | undefined, StoredResource[]>(given.map(({ id }) => [tenantOf(id), []]));
   for (const resource of next.values()) byTenant.get(tenantOf(resource.id))?.push(resource);
   const ids = new Set(given.map(({ id }) => id));
+  const reviews = Array.from(deps.kindNames()).flatMap((kind) =>
+    Array.from(byTenant.values(), (resources) => review(deps, kind, resources, ids)),
+  );
   try {
-    for (const kind of deps.kindNames()) {
-      for (const resources of byTenant.values()) {
-        for await (const warning of review(deps, kind, resources, ids)) {
-          if (warnings.push(warning) === brokenMax) return warnings;
-        }
-      }
+    for (const found of reviews) {
+      for await (const warning of found) if (warnings.push(warning) === brokenMax) return warnings;
     }
   } catch (error) {
     // The change is committed already.

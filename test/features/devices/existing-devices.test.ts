@@ -61,7 +61,10 @@ describe('the tutorial on existing devices, with a long stop', () => {
       const fleet = block('fleet.csv')
         .replace('1O', '10')
         .replaceAll(/fridge|gateway/g, (product) => toClusterName(tenant, product));
-      await typeCommand(plant, 'scalebus device import fleet.csv', { 'fleet.csv': fleet });
+      const [header, ...rows] = fleet.split('\n');
+      // A simulated command cannot send its rows side by side.
+      for (const row of rows)
+        await typeCommand(plant, 'scalebus device import fleet.csv', { 'fleet.csv': `${header}\n${row}` });
       await report(site, tenant, ['fridge/f1', 'gateway/g1']);
       await plant.pass(5000);
       assert.deepEqual(

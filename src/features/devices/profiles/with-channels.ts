@@ -9,12 +9,14 @@ const channelsMax = 8;
  */
 export function withChannels(value: unknown): unknown {
   if (!isRecord(value)) return value;
-  const fields = Object.entries(value).flatMap(([name, inner]) => {
-    const isChannels = Array.isArray(inner) && inner.length <= channelsMax;
-    const channels = (isChannels ? inner : [])
-      .map((item: unknown, index) => [`${name}${index + 1}`, item] as const)
-      .filter(([channel, item]) => typeof item === 'number' && !Object.hasOwn(value, channel));
-    return [[name, withChannels(inner)] as const, ...channels];
-  });
+  const fields: [string, unknown][] = [];
+  for (const [name, inner] of Object.entries(value)) {
+    fields.push([name, withChannels(inner)]);
+    const items: readonly unknown[] = Array.isArray(inner) && inner.length <= channelsMax ? inner : [];
+    for (const [index, item] of items.entries()) {
+      const channel = `${name}${index + 1}`;
+      if (typeof item === 'number' && !Object.hasOwn(value, channel)) fields.push([channel, item]);
+    }
+  }
   return Object.fromEntries(fields);
 }

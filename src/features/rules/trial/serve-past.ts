@@ -151,9 +151,9 @@ class PastCall {
     });
   }
 
-  async #noteArrivalTime({ text }: CompiledRule): Promise<void> {
+  async #noteArrivalTime(rule: CompiledRule): Promise<void> {
     const { node } = this.#service;
-    const products = await withYaml(node.parts.clock, text, async () => listArrivalProducts(text));
+    const products = await withYaml(node.parts.clock, rule.text, async () => listArrivalProducts(rule.text));
     const warning = findArrivalWarning(products, listTimedProducts(node, this.#tenant));
     if (warning !== undefined) this.#notes.push(warning);
   }

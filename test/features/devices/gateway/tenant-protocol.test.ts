@@ -129,8 +129,9 @@ describe('the devices of a tenant', function suite() {
     const first = await connect('admin@acme', 'bridge');
     first.send({ cmd: 'publish', topic: 'zigbee2mqtt/bridge/devices', payload, qos: 0, dup: false, retain: true });
     await first.turn(1000);
-    for (const user of ['admin@acme', 'admin@zeta'])
+    for (const user of ['admin@acme', 'admin@zeta']) {
       await send(await connect(user, 'bridge'), 'zigbee2mqtt/bridge/state', 'online');
+    }
     await site.plant.pass(4000);
     const { devices } = await site.loading(site.node.devices.list({ search: 'lamp', state: 'online' }));
     assert.deepEqual(
