@@ -6,6 +6,7 @@ import { findEpochMs } from './time/epoch.js';
  *
  * - `connection` grows with each connection of the device, at any node. It is 0 if that is unknown.
  * - `arrival` counts the reports of the node that has the connection. It is 0 if no gateway has taken the report, so the latest values lack it.
+ *   A latest value that replaces a deleted one has a fraction, which no header shows.
  * - `arrivedMs` only tells whether a reading with an own time is from before a report without one, and whether connections are counted anew.
  * - `ownMs` is the time that the device has given.
  * - `isLive` says that the gateway takes it for measured just now, whatever the clock of the device says.
@@ -89,8 +90,8 @@ function isBacklog({ 2: arrivedMs, 3: ownMs, 4: isLive }: ReportOrder, earlier: 
 
 /** The text of `orderHeader` for a report with this `timeMs`. */
 export function orderToHeader({ 0: connection, 1: arrival, 3: ownMs, 4: isLive }: ReportOrder, timeMs: number): string {
-  if (ownMs === undefined) return `${connection} ${arrival}`;
-  return `${connection} ${arrival} ${ownMs - timeMs}${isLive === true ? ' live' : ''}`;
+  if (ownMs === undefined) return `${connection} ${Math.floor(arrival)}`;
+  return `${connection} ${Math.floor(arrival)} ${ownMs - timeMs}${isLive === true ? ' live' : ''}`;
 }
 
 /** A report or event of a device, as subscribers get it. */

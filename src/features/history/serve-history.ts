@@ -1,5 +1,6 @@
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { hasDirectory } from '../devices/api/device-facts.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { HistoryStores } from './history-store.js';
 import { HistoryAnswers } from './query/history-answers.js';
@@ -12,6 +13,9 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
     clock: host.parts.clock,
     stores,
     listDirectory: async (query) => (await loadDevices(host)).list(query),
+    changeLatest: async (device, change) => {
+      if (hasDirectory(host)) await (await loadDevices(host)).changeLatest(device, change);
+    },
     findClusterNotes: () => {
       const older = findOlderNodes(host);
       return older.length === 0 ? [] : [olderNodesToText(older)];

@@ -47,7 +47,7 @@ import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/want
 import { exportEntries } from '../export-entries.js';
 import type { OrderedValues } from '../../../core/report-order.js';
 import { majorityMs } from '../../../core/time/cautious-time.js';
-import { type Activity, mergeActivity, noActivity } from './activity.js';
+import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
 import { ValueBackups } from './backups/value-backups.js';
@@ -312,6 +312,16 @@ export class NodeDevices implements Devices {
         old?.[4] === undefined ? [] : [[old[0], old[1], old[2], old[4]] as const],
       ),
     };
+  }
+
+  /** Stores the values that `change` returns, unless newer ones have come. The value `undefined` hides a property. */
+  async changeLatest(
+    name: string,
+    change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
+  ): Promise<void> {
+    const values = await change((await this.#activity(name)).values);
+    if (values.length > 0)
+      await this.#owner.call(name, 'tell', [{ name, claim: undefined, activity: { values, log: [] } }]);
   }
 
   async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {

@@ -56,6 +56,11 @@ export function flattenPath(path: string, value: object | null): Readings {
   return readings;
 }
 
+/** The name of a field as a part of a path. */
+export function keyToPath(key: string): string {
+  return key.includes('.') || key.includes('\\') ? key.replaceAll(/[.\\]/g, String.raw`\$&`) : key;
+}
+
 function addFields(readings: Readings, prefix: string, fields: Fields): void {
   for (const key in fields) {
     const value = fields[key];
@@ -64,7 +69,7 @@ function addFields(readings: Readings, prefix: string, fields: Fields): void {
       drop(readings, tooMany);
       continue;
     }
-    const path = prefix + (key.includes('.') || key.includes('\\') ? key.replaceAll(/[.\\]/g, String.raw`\$&`) : key);
+    const path = prefix + keyToPath(key);
     // The length of a path also limits the depth.
     if (!isStorablePath(path)) drop(readings, badPath);
     else if (hasFields(value)) addFields(readings, `${path}.`, value);

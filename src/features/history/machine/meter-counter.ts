@@ -6,6 +6,8 @@ import { meterStep, replacedText, type Summary } from './summary.js';
 
 /** Within an hour, a meter is not expected to run more than this many times faster than before. */
 const throttleFactorMax = 10;
+/** A meter that has started again hardly counts this many of its usual steps before its first reading. */
+const restartStepsMax = 100;
 
 /** Counts the use of one meter for each period. A wrong reading is taken back in the period that had counted it. */
 export class MeterCounter {
@@ -18,10 +20,18 @@ export class MeterCounter {
   /** The rises since the meter is steady. */
   #steadySteps = 0;
   readonly #wasSteady = { before: false, after: false };
+  /** The restarts in the range that began far above 0, and whether the last restart is one of them. */
+  #highRestarts = 0;
+  #isLastHigh = false;
 
   constructor(periods: Periods, increase: Amounts) {
     this.#periods = periods;
     this.#increase = increase;
+  }
+
+  /** True if a fall was counted as a new meter that had used very much at once. A sum of meters does that when one of them is missing. */
+  get hasHighRestart(): boolean {
+    return this.#highRestarts > 0;
   }
 
   /** Says whether readings further out on this side of the range would change nothing. */
@@ -99,12 +109,21 @@ export class MeterCounter {
     this.#followRun(meter, period, number);
     this.#run.add(number, count);
     const reading = Number(number);
+    const { total } = meter;
     this.#increase.takeBack(undo(meter, reading));
+    if (total !== meter.total && this.#isLastHigh) this.#highRestarts -= 1;
     if (meter.from !== Number(this.#exact)) this.#exact = meter.from;
     const use = advance(meter, reading);
     const hasRisen = number >= this.#exact;
     this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : use);
     if (hasRisen || use !== 0) this.#exact = number;
+    if (!hasRisen && use !== 0) this.#noteRestart(meter, period);
+  }
+
+  #noteRestart({ from, step = 0 }: Meter, period: number): void {
+    const isInRange = period >= 0 && period < this.#periods.startsMs.length;
+    this.#isLastHigh = isInRange && step > 0 && from > restartStepsMax * step;
+    this.#highRestarts += Number(this.#isLastHigh);
   }
 
   /** A steady meter counts from its last reading, and expects no return to an earlier total. */

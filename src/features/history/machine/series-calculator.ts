@@ -48,6 +48,11 @@ export class SeriesCalculator {
     return this.#isExact;
   }
 
+  /** See `MeterCounter.hasHighRestart`. */
+  get hasHighRestart(): boolean {
+    return this.#meter?.hasHighRestart ?? false;
+  }
+
   /** See `MeterCounter.wasSteady`. */
   wasSteady(side: 'before' | 'after'): boolean {
     return this.#meter?.wasSteady(side) ?? true;

@@ -189,6 +189,7 @@ export class AggregateReader {
     if (sides.some((side) => !calculator.wasSteady(side) && isTooUnsteady(series, side))) {
       this.#asking.notes.add(unsteadyNote);
     }
+    if (calculator.hasHighRestart) this.#asking.notes.add(highRestartNote);
     if (calculator.isExact || this.#asking.notes.has(tooManyNote)) return;
     const kept = `history ${store.name} keeps single readings for ${durationToText(store.keepMs)}`;
     this.#asking.notes.add(`${kept}, so ${estimated} for earlier hours`);
@@ -243,3 +244,6 @@ const estimated =
 const tooManyNote = `the question needs too many single readings, so ${estimated} for some series: select fewer devices or a shorter range`;
 const unsteadyNote =
   'a series falls too often for a meter, so its increases in neighbouring ranges may not add up to that of the whole';
+const highRestartNote =
+  'a counter fell to a value far above 0, and all of that value counts as the increase of a new meter: ' +
+  'if it is a sum of meters, query the meters themselves with by: all or by: label:site';

@@ -4,6 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 import type { DevicePage, DeviceQuery } from '../../devices/api.js';
+import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
 import type { AskedRange } from './questions.js';
@@ -12,6 +13,11 @@ import type { AskedRange } from './questions.js';
 export interface Asking {
   readonly stores: HistoryStores;
   readonly listDirectory: (query: DeviceQuery & { readonly scope?: readonly string[] }) => Promise<DevicePage>;
+  /** See `NodeDevices.changeLatest`. */
+  readonly changeLatest?: (
+    device: string,
+    change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
+  ) => Promise<void>;
   readonly cancel: CancelToken;
   /** Lets the node do other work. Throws `cancelled` when nobody waits for the answer. */
   readonly pause: () => Promise<void>;

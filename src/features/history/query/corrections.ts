@@ -9,7 +9,8 @@ import type { HistoryCorrected } from '../api.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
 import { readingLimits } from '../intake/reading-limits.js';
 import { replacedText } from '../machine/summary.js';
-import { type AskedDevices, type Asking, chooseStores, requireDevices } from './choose-devices.js';
+import { type AskedDevices, type Asking, chooseStores, productOf, requireDevices } from './choose-devices.js';
+import { correctLatest } from './correct-latest.js';
 import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './questions.js';
 
 /** How many readings a range has, and when. */
@@ -45,8 +46,13 @@ export async function removeRange(given: unknown, asking: Asking, nowMs: number)
   const range = { device, ...times, properties: asked.properties };
   const store = await chooseStore(asking, asked, [device]);
   const { readings } = await measure(asking, store, range);
+  if (asked.dryRun) return { readings };
   // Also if it counts none: the store may be behind, and a summary counts at its first reading.
-  if (!asked.dryRun) await store.open().removeRange(range, asking.cancel);
+  await store.open().removeRange(range, asking.cancel);
+  // The latest reading is not in a history that the product had before.
+  if (asking.stores.find(productOf(device))?.name === store.name) {
+    await asking.changeLatest?.(device, (latest) => correctLatest(asking, store, range, latest));
+  }
   return { readings };
 }
 

@@ -4,7 +4,7 @@ import { read } from '../../../config/read.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { within } from '../../../core/time/waiting.js';
@@ -55,7 +55,7 @@ import {
 import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } from './read-lists.js';
 
 /** What the answers come from. */
-export interface AnswerDeps extends Pick<Asking, 'listDirectory'> {
+export interface AnswerDeps extends Pick<Asking, 'listDirectory' | 'changeLatest'> {
   readonly clock: Clock;
   readonly stores: HistoryStores;
   /** What all histories lack now. */
@@ -113,7 +113,11 @@ export class HistoryAnswers {
       needsLabels: label !== undefined,
       kept: 'summaries',
     });
-    const groupOf = (device: string): string => toGroup(by, label, device, labels.get(device));
+    const isByLabel = label !== undefined || (by === 'all' && Object.keys(asked.labels ?? {}).length > 0);
+    // Each tenant chooses its own labels, so its site north is not that of another one.
+    const namesTenants = isByLabel && new Set(chooseStores(asking.stores, asked).map(({ tenant }) => tenant)).size > 1;
+    const groupOf = (device: string): string =>
+      toClusterName(namesTenants ? findTenant(device) : undefined, toGroup(by, label, device, labels.get(device)));
     const groups = new Set(parts.flatMap(({ devices }) => devices.map(groupOf))).size;
     const checkCost = (series: number): void =>
       checkAnswerCost({ periods: startsMs.length, series, aggregates: aggregates.length }, valuesMax);

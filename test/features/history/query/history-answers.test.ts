@@ -104,6 +104,36 @@ describe('the answers of histories', () => {
     });
   }
 
+  it('keep the groups of a label apart for each tenant', async () => {
+    const { clock, histories, write } = await open(['all']);
+    await histories.run({ ...define('tenant--acme.all', undefined), tenant: 'acme' });
+    const names = ['boiler/b1', 'tenant--acme.boiler/b1'] as const;
+    await write([names[0], 1, 1], [names[1], 1, 2]);
+    const devices = names.map((device): DeviceInfo => ({
+      device,
+      labels: { site: 'north' },
+      state: 'unknown',
+      registered: true,
+    }));
+    const answers = new HistoryAnswers({ clock, stores: histories, listDirectory: async () => ({ devices }) });
+    assert.equal(await sums(answers, { by: 'label:site' }), 'north=1 tenant--acme.north=2');
+    assert.equal(await sums(answers, { by: 'all', labels: { site: 'north' } }), 'all=1 tenant--acme.all=2');
+    assert.equal(await sums(answers, { by: 'label:site', product: 'tenant--acme.boiler' }), 'north=2');
+  });
+
+  it('have a note if a sum of meters has lost one of them, but not for a new meter or one wrong reading', async () => {
+    for (const [rest, hasNote] of [
+      [[5000, 5001], true],
+      [[1, 2], false],
+      [[5000, 8003], false],
+    ] as const) {
+      const { answers, write } = await open();
+      for (const [at, value] of [8000, 8001, 8002, ...rest].entries()) await write(['site/all', 100 - at, value]);
+      const { notes = [] } = await answers.query({ aggregates: ['increase'] }, cancel);
+      assert.equal(notes.join().includes('sum of meters'), hasNote, String(rest));
+    }
+  });
+
   it('refuse a device outside the scope in every method', async () => {
     const { answers, nowMs } = await filled();
     const [scope, device] = [['site=north'], 'boiler/b2'];

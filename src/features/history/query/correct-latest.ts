@@ -1,0 +1,78 @@
+import type { ReportOrder } from '../../../core/report-order.js';
+import { hasFields } from '../../../core/value-paths.js';
+import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
+import type { DeviceRange, NamedStore } from '../history-store.js';
+import { flattenReadings, keyToPath } from '../intake/flatten-readings.js';
+import type { Summary } from '../machine/summary.js';
+import type { Asking } from './choose-devices.js';
+import { nestReadings } from './nest-readings.js';
+
+/** The last reading of each path before the deleted ones. */
+type Earlier = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;
+
+/** What replaces the latest values whose readings were deleted: the reading before the range, or else no value. */
+export async function correctLatest(
+  { cancel }: Asking,
+  store: NamedStore,
+  { device, fromMs, toMs, properties }: DeviceRange,
+  latest: readonly LastValue[],
+): Promise<readonly LastValue[]> {
+  const isDeleted = (path: string): boolean => properties?.some((one) => `${path}.`.startsWith(`${one}.`)) ?? true;
+  const stale = latest.filter(
+    (one) => toReadingMs(one) >= fromMs && toReadingMs(one) < toMs && listPaths(one).some(isDeleted),
+  );
+  const earlier = new Map<string, Summary>();
+  if (stale.length > 0 && fromMs > 0) {
+    const query = {
+      devices: [device],
+      properties,
+      fromMs: 0,
+      toMs: fromMs,
+      startsMs: [0],
+      aggregates: ['last'],
+    } as const;
+    for await (const items of store.open().summarize(query, cancel)) {
+      for (const { property, summaries } of items) for (const summary of summaries) earlier.set(property, summary);
+    }
+  }
+  return stale.map((one) => toReplacement(one, earlier, isDeleted));
+}
+
+/** It sorts directly after the deleted value, because a node may still have a copy of that, and a newer report must win. */
+function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: string) => boolean): LastValue {
+  const [name, timeMs, value, , order] = stale;
+  // Without a connection only the time decides, so an earlier reading could not take its place.
+  const isOrdered = order !== undefined && order[0] > 0;
+  const restore = (path: string, own: unknown): unknown => {
+    if (hasFields(own)) {
+      const fields = Object.entries(own)
+        .map(([key, inner]) => [key, restore(`${path}.${keyToPath(key)}`, inner)] as const)
+        .filter(([, inner]) => inner !== undefined);
+      return fields.length === 0 ? undefined : Object.fromEntries(fields);
+    }
+    if (!isDeleted(path)) return own;
+    const last = isOrdered ? earlier.get(path)?.last : undefined;
+    return last === undefined ? undefined : nestReadings({ last })['last'];
+  };
+  const timesMs = listPaths(stale).map((path) =>
+    isDeleted(path) ? (earlier.get(path)?.lastMs ?? 0) : toReadingMs(stale),
+  );
+  const place = isOrdered
+    ? { timeMs: Math.max(...timesMs) || timeMs, order: toNextOrder(order) }
+    : { timeMs: timeMs + 1 };
+  return toLastValue(name, restore(keyToPath(name), value), false, place);
+}
+
+/** The time in the history. A latest value rounds the time of its device up, but never into the future. A replacement keeps the order of another reading. */
+function toReadingMs({ 1: timeMs, 4: order }: LastValue): number {
+  return (Number.isInteger(order?.[1]) ? order?.[3] : undefined) ?? timeMs;
+}
+
+/** Halfway to the next report of the connection. */
+function toNextOrder([connection, arrival, ...times]: ReportOrder): ReportOrder {
+  return [connection, (arrival + Math.floor(arrival) + 1) / 2, ...times];
+}
+
+function listPaths([name, , value]: LastValue): readonly string[] {
+  return Object.keys(flattenReadings({ [name]: value }).properties);
+}
