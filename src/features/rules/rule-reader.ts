@@ -9,6 +9,7 @@ import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
 import type { FindModel } from './check/model-check.js';
 import { findRuleDoubts } from './check/rule-doubts.js';
+import { findTotalDoubts } from './totals/total-doubts.js';
 import { type CreateNode, type FlowPlan, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
@@ -168,8 +169,10 @@ export class RuleReader {
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
-      findDoubts: () =>
-        findRuleDoubts({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
+      findDoubts: () => [
+        ...findRuleDoubts({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
+        ...findTotalDoubts(name, total),
+      ],
     };
   }
 

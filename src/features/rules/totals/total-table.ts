@@ -1,5 +1,6 @@
 import { ClusterError, readField } from '../../../core/errors.js';
 import { isLongInteger } from '../../../core/parse-json.js';
+import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../core/tenant-names.js';
 import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
 import { findGoodValues } from '../../devices/api/device-facts.js';
@@ -9,7 +10,7 @@ import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 
 /** What decides which values a table holds. */
-export type TotalInput = Pick<TotalPlan, 'label' | 'paths'>;
+export type TotalInput = Pick<TotalPlan, 'from' | 'label' | 'paths'>;
 
 /** The results of one key. */
 export interface Total {
@@ -53,12 +54,15 @@ export class TotalTable {
   readonly #usedMs = new Map<string, number>();
   /** The property that each path begins with. */
   readonly #roots: readonly string[];
+  /** Each tenant chooses its own labels, so a total over several tenants keeps their keys apart. */
+  readonly #namesTenants: boolean;
   readonly #onBytes: (bytes: number) => void;
 
   /** `onBytes` hears of each change of its memory, and throws to refuse a device. */
   constructor(input: TotalInput, onBytes: (bytes: number) => void) {
     this.#input = input;
     this.#roots = input.paths.map(({ path }) => path.split('.', 1)[0] ?? path);
+    this.#namesTenants = spansTenants(input.from);
     this.#onBytes = onBytes;
   }
 
@@ -88,8 +92,9 @@ export class TotalTable {
   setLabels(device: string, labels: Readonly<Record<string, string>>): void {
     const { label } = this.#input;
     const member = this.#open(device);
-    const key = label === undefined ? singleKey : findLabel(labels, label);
-    member.key = key === '' || (key?.length ?? 0) > keyLengthMax ? undefined : key;
+    const value = label === undefined ? singleKey : (findLabel(labels, label) ?? '');
+    const key = label !== undefined && this.#namesTenants ? toClusterName(findTenant(device), value) : value;
+    member.key = value === '' || key.length > keyLengthMax ? undefined : key;
     member.isListed = true;
   }
 
@@ -175,6 +180,11 @@ export class TotalTable {
 /** A total as the report that the rest of its rule gets. */
 export function totalToEvent(plan: RulePlan, key: string, timeMs: number, total: Total): RuleEvent {
   return { ...keyToMessage(plan, key), value: { timeMs, ...total } };
+}
+
+function spansTenants(patterns: readonly string[]): boolean {
+  const tenants = [...new Set(patterns.map((pattern) => findBusTenant(pattern)))];
+  return tenants.length > 1 || tenants.some((tenant) => tenant !== undefined && !tenantName.pattern.test(tenant));
 }
 
 /** `cells` has the count, the sum, the minimum and the maximum of each path. */

@@ -112,12 +112,12 @@ export class PastRule {
     return this.#bytes + this.alarms.bytes + 100 * this.#wakes.size;
   }
 
-  /** When `fire` has work. */
-  get nextMs(): number {
-    return Math.min(this.#wakes.nextMs, this.#tickMs);
+  /** When `fire` has work. A total includes the readings of exactly its time, so it waits while events of `openMs` may follow. */
+  findNextMs(openMs: number): number {
+    return Math.min(this.#wakes.nextMs, this.#tickMs < openMs ? this.#tickMs : Infinity);
   }
 
-  /** Ends the timer of `nextMs`, which the clock MUST show. */
+  /** Ends the timer of `findNextMs`, which the clock MUST show. */
   *fire(nowMs: number): Sliced<void> {
     const { total, plan } = this.rule;
     const key = this.#wakes.take(nowMs);
@@ -162,7 +162,7 @@ export class PastRule {
 
   #addToTotal(table: TotalTable, { device, value, timeMs }: PastEvent): void {
     const { everyMs = 1 } = this.rule.total ?? {};
-    const sinceMs = Math.max(timeMs, this.#deps.fromMs - 1);
+    const sinceMs = Math.max(timeMs, this.#deps.fromMs) - 1;
     this.#tickMs = Math.min(this.#tickMs, sinceMs - (sinceMs % everyMs) + everyMs);
     table.setLabels(device.name, device.labels);
     table.take(device.name, value, timeMs);

@@ -139,26 +139,26 @@ export class PastTrial {
   *#playRange(events: Iterable<PastEvent>, endMs: number): Sliced<void> {
     const { clock } = this.#setup;
     for (const event of events) {
-      if (this.#findNextMs() <= event.timeMs) yield* this.#fireUntil(event.timeMs);
+      if (this.#findNextMs(event.timeMs) <= event.timeMs) yield* this.#fireUntil(event.timeMs);
       clock.jumpTo(event.timeMs);
       for (const rule of this.#rules) rule.take(event);
       this.#eventCount += 1;
       yield;
     }
-    yield* this.#fireUntil(endMs - 1);
+    yield* this.#fireUntil(endMs - 1, endMs);
     clock.jumpTo(endMs);
   }
 
-  *#fireUntil(untilMs: number): Sliced<void> {
-    for (let nextMs = this.#findNextMs(); nextMs <= untilMs; nextMs = this.#findNextMs()) {
+  *#fireUntil(untilMs: number, openMs = untilMs): Sliced<void> {
+    for (let nextMs = this.#findNextMs(openMs); nextMs <= untilMs; nextMs = this.#findNextMs(openMs)) {
       this.#setup.clock.jumpTo(nextMs);
-      for (const rule of this.#rules) if (rule.nextMs === nextMs) yield* rule.fire(nextMs);
+      for (const rule of this.#rules) if (rule.findNextMs(openMs) === nextMs) yield* rule.fire(nextMs);
       yield;
     }
   }
 
-  #findNextMs(): number {
-    return Math.min(this.#rules[0].nextMs, this.#rules[1]?.nextMs ?? Infinity);
+  #findNextMs(openMs: number): number {
+    return Math.min(this.#rules[0].findNextMs(openMs), this.#rules[1]?.findNextMs(openMs) ?? Infinity);
   }
 
   *#summarize(): Sliced<PastRun> {

@@ -8,6 +8,14 @@ function doubtsOf(fields: string, from = '/device/boiler/{device}/message/**'): 
 }
 
 describe('the warnings about a rule', () => {
+  it('name the query for a total that sums counters', () => {
+    const [energy, power] = ['ENERGY.Total', 'ENERGY.Power'].map((path) =>
+      doubtsOf(`total: { byLabel: site, properties: { e: { sum: ${path} } } }`, '/device/m/*/message/property/report'),
+    );
+    assert.match(String(energy), /increase with by: label:site$/);
+    assert.equal(power, '');
+  });
+
   const endless = [
     'where: value.t > 80\nalarm: { raise: value.t > 80 }',
     'where: 90 <= value.t && value.on\nalarm: { raise: value.t > 80 }',

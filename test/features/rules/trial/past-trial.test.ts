@@ -269,8 +269,8 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     );
     await past.run({ text: total, ...range }, fillWire);
     assert.deepEqual(await past.read('site/all', 't'), [
-      [2, 12],
-      [4, 4],
+      [2, 13],
+      [4, 5],
     ]);
     await assert.rejects(past.ask({ text: total, devices: ['p/a'] }, fillWire), /needs all devices/);
     await assert.rejects(past.ask({ text: total.replace('maxAge: 3m, ', '') }, fillWire), /needs maxAge/);
