@@ -15,6 +15,7 @@ import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
 import { compareUrgency } from '../alarms/alarm-facts.js';
+import { toSite } from '../sites/site-rows.js';
 import { changeDevice, isKnownDevice } from './change-device.js';
 import { Commands } from './device-commands.js';
 import { Connect } from './device-connect.js';
@@ -145,7 +146,12 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
         ['Edge', edge],
         ['Behind', parent && <Link of={parent} href={linkWith({ device: parent })} />],
         ['Secrets', secretNames?.join(', ') ?? 'none'],
-        ['Labels', others.length > 0 && <Chips of={others} linkOf={(by, site) => linkTo('sites', { by, site })} />],
+        [
+          'Labels',
+          others.length > 0 && (
+            <Chips of={others} linkOf={(by, site) => linkTo('sites', { by, site: toSite(device, site) })} />
+          ),
+        ],
         ['Settings', settings && <Chips of={Object.entries(settings).map(toSetting)} />],
       ]}
     />

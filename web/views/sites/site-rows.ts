@@ -1,3 +1,4 @@
+import { findTenant, toClusterName, toOwnName } from '../../../src/core/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
 import { listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import { findLabel } from '../../../src/features/devices/directory/device-info.js';
@@ -24,12 +25,18 @@ export function listLabelNames(devices: readonly SiteDevice[]): readonly string[
   return [...counts.values()].toSorted((left, right) => right.count - left.count).map(({ name }) => name);
 }
 
+/** Each tenant chooses its own labels, so the operator sees its sites under names such as `tenant--acme.north`. */
+export function toSite(device: string, value: string): string {
+  return toClusterName(findTenant(device), value);
+}
+
 /** One row for each value of a label, sorted by name. */
 export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly SiteRow[] {
   const rows = new Map<string, { site: string; devices: Set<string>; counts: Record<DeviceState, number> }>();
   for (const { device, state, labels = {} } of devices) {
-    const site = findLabel(labels, by);
-    if (site === undefined) continue;
+    const value = findLabel(labels, by);
+    if (value === undefined) continue;
+    const site = toSite(device, value);
     const row = rows.get(site) ?? {
       site,
       devices: new Set(),
@@ -44,15 +51,17 @@ export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly
 
 /** An alarm belongs to the site of its device. That of a total has the site as its key, or is about the device `LABEL/SITE`. */
 export function isOfSite(
-  { key }: Pick<Alarm, 'key'>,
+  { rule, key }: Pick<Alarm, 'rule' | 'key'>,
   device: string | undefined,
   by: string,
   { site, devices }: Pick<SiteRow, 'site' | 'devices'>,
 ): boolean {
-  return device === undefined ? key === site : devices.has(device) || device === toTotalDevice(by, site);
+  return device === undefined
+    ? toClusterName(findTenant(rule), key) === site
+    : devices.has(device) || device === toTotalDevice(by, site);
 }
 
 /** The device as which a rule usually publishes the totals of a site. */
 export function toTotalDevice(by: string, site: string): string {
-  return `${by.toLowerCase()}/${site}`;
+  return toClusterName(findTenant(site), `${by.toLowerCase()}/${toOwnName(site)}`);
 }

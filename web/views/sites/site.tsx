@@ -1,5 +1,6 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { findTenant, toOwnName } from '../../../src/core/tenant-names.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
@@ -14,7 +15,7 @@ import { ActiveAlarms } from '../alarms/active-alarms.js';
 import { findDevice, useActiveAlarms } from '../alarms/alarm-facts.js';
 import { listAskedProperties, listColumns } from '../devices/list-columns.js';
 import { StateFigures } from '../devices/parts.js';
-import { isOfSite, toTotalDevice } from './site-rows.js';
+import { isOfSite, type SiteDevice, toSiteRows, toTotalDevice } from './site-rows.js';
 import { SiteTotals } from './site-totals.js';
 import { siteDevicesMax, useDevices } from './use-devices.js';
 
@@ -29,7 +30,8 @@ const cutText = `Alarms and products are those of the first ${numberToText(siteD
 
 /** All that the session may see of the devices with one label. */
 export function Site({ by, site, session }: SiteProps): VNode {
-  const label = `${by}=${site}`;
+  const label = `${by}=${toOwnName(site)}`;
+  const isOwn = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);
   const loaded = useDevices(label);
   const products = useApi(address('products'), 60_000).data ?? none;
   const counts = useApi(address('devices/count', { label }), 10_000).data;
@@ -48,13 +50,14 @@ export function Site({ by, site, session }: SiteProps): VNode {
         <Text of={site} />
       </h2>
       <Show of={loaded}>
-        {({ devices, isCut }) => {
+        {({ devices: labelled, isCut }) => {
+          const devices = labelled.filter(isOwn);
           if (devices.length === 0) return <NextStep text="No device that you may see has this label." />;
           const names = new Set(devices.map(({ device }) => device));
           const totalDevice = toTotalDevice(by, site);
           return (
             <>
-              <StateFigures of={counts} />
+              <StateFigures of={devices.length === labelled.length ? counts : toSiteRows(devices, by)[0]?.counts} />
               <Notice tone="warn" text={isCut ? cutText : ''} />
               {canRead(session, 'alarms') && (
                 <Alarms by={by} site={site} session={session} devices={names} loaded={alarms} />
@@ -71,9 +74,9 @@ export function Site({ by, site, session }: SiteProps): VNode {
                     <>
                       <Table
                         name="Devices"
-                        rows={rows}
+                        rows={rows.filter(isOwn)}
                         keyOf={({ device }) => device}
-                        columns={listColumns(rows, products, alarms)}
+                        columns={listColumns(rows.filter(isOwn), products, alarms)}
                       />
                       <Pages next={next} />
                     </>
