@@ -82,3 +82,19 @@ function findDecoder(bytes: Uint8Array): Decoder | undefined {
 function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
 }
+
+/** Says whether a row is empty, a comment, a code fence of Markdown, or the header again. */
+export function isFillerRow(cells: readonly string[], titles: readonly string[]): boolean {
+  return (
+    cells.every((cell, at) => cell === '' || (at === 0 && cell === '```')) ||
+    cells[0]?.startsWith('# ') === true ||
+    titles.every((title, at) => title === (cells[at] ?? ''))
+  );
+}
+
+/** Says whether a cell is the caption of a row of totals, such as `Total` or `Sum: 3 devices`. */
+export function isTotalCaption(cell: string): boolean {
+  return /^(?:(?:grand |sub-?)?totals?|sum|summe|gesamt(?:summe|ergebnis)?|totaal|totale|合计|总计)(?: ?:|: .*| \(.*\))?$/i.test(
+    cell,
+  );
+}

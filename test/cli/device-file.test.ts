@@ -85,6 +85,19 @@ describe('a file of devices', () => {
     assert.equal((await read('id\ndevice/1\ndevice/2')).length, 2);
   });
 
+  it('skips and names rows of units and totals, but keeps a device that is called so', async () => {
+    for (const [text, expected, skipped] of [
+      ['id,limit\n,°C\na,1\ntotal,2\nTotal,3\n```', ['p/a', 'p/total'], ['line 2', 'line 5']],
+      ['id,product\na,p\nTotal,p', ['p/a', 'p/Total'], null],
+      ['site,id\nnorth,7\nTotal,8\nTotal:,2', ['p/7', 'p/8'], ['line 4']],
+    ] as const) {
+      const { rows, notes } = readDeviceFile(Buffer.from(text), { product: 'p' });
+      const found: string[] = [];
+      for await (const row of rows) found.push('fault' in row ? row.fault : row.device);
+      assert.deepEqual([found, notes.join().match(/line \d/g)], [expected, skipped]);
+    }
+  });
+
   it('refuses rows that were damaged on the way', async () => {
     const rows = await read('id,password,parent\na,1.2E+15\nb,x,8.6E+14\nc,"x\nd,y"\np/e', { product: 'p' });
     assert.match(JSON.stringify(rows), /rounded the secret password:.*rounded the parent.*over 2 lines.*product twice/);

@@ -98,6 +98,20 @@ describe('the progress of readings', () => {
     assert.deepEqual(terminal.json, [{ file, readings: 10, devices: 5 }]);
   });
 
+  it('in an import begins with what the flags have made of the file', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    let said = '';
+    guest.invoke = async () => {
+      said = terminal.notes.join('\n');
+      return { points: 2, faults: [] };
+    };
+    const file = join(folder, 'flags.csv');
+    writeFileSync(file, 'Meter,a,b,t\np/a,01/02/2026,09:00,1\np/A,01/02/2026,10:00,1');
+    const flags = '--time-column a --time-column b --date-format mdy --rename Meter=device --zone UTC'.split(' ');
+    assert.equal(await run('readings', 'import', file, ...flags), 0, terminal.notes.join());
+    assert.match(said, /is 2026-01-02T09:00:00.000Z, month first.*\n.*:3: p\/A is another device than p\/a/);
+  });
+
   it('in an import has the stored readings and the share of the file @slow', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const stored: number[] = [];
@@ -112,8 +126,8 @@ describe('the progress of readings', () => {
     const rows = Array.from({ length: 1000 }, (_, at) => `a/1,${1_767_225_600_000 + at},${'x'.repeat(1000)}`);
     writeFileSync(file, ['device,time,text', ...rows].join('\n'));
     assert.equal(await run('readings', 'import', file), 0);
-    const [columns, ...lines] = terminal.notes;
-    assert.match(String(columns), /^columns: /);
+    const lines = terminal.notes.slice(3);
+    assert.match(terminal.notes.join('\n'), /^columns: .*\ntimes: .*\nstored as text: text\n/);
     assert.deepEqual([stored.length, lines.length], [6, 2]);
     for (const [at, line] of lines.entries()) {
       const [, readings, percent] = /^(\d+) readings, (\d+)% of the file$/.exec(line) ?? assert.fail(line);

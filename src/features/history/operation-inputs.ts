@@ -4,7 +4,15 @@ import { withoutUndefined } from '../../core/option-checks.js';
 import { isLongInteger } from '../../core/parse-json.js';
 import { hasFields } from '../../core/value-paths.js';
 import { readPairs } from '../../host/commands/read-pairs.js';
-import { aboveZero, anyText, flag, optional, toggle, unchecked } from '../../host/operations/inputs.js';
+import {
+  aboveZero,
+  anyText,
+  flag,
+  optional,
+  pairs as pairsOf,
+  toggle,
+  unchecked,
+} from '../../host/operations/inputs.js';
 import type { Asker, RightHolder } from '../../host/operations/operation-request.js';
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { isLong, isTooHeavy } from './intake/reading-limits.js';
@@ -84,6 +92,38 @@ export const moveInputs = {
   ),
   merge: flag('--merge', 'allow readings of both devices in the same time', toggle),
   ...correctionInputs,
+};
+
+/** The inputs that say how a file is read. */
+export const importInputs = {
+  dryRun: flag('--dry-run', 'check every row, and store nothing', toggle),
+  device: flag('--device <PRODUCT/ID>', 'the device of rows that name none'),
+  product: flag('--product <NAME>', 'the product of rows that name none'),
+  zone: flag('--zone <NAME>', 'the time zone of times that name none, such as Europe/Berlin'),
+  timeColumn: flag(
+    '--time-column <TITLE>',
+    'the column with the time; repeat it for a date and a time of day; found by its cells by default',
+    list(anyText, { most: 2 }),
+  ),
+  rename: flag(
+    '--rename <TITLE=NAME>',
+    'read a column as device, property, value or another property; can be repeated',
+    pairsOf('column'),
+  ),
+  dateFormat: flag(
+    '--date-format <FORMAT>',
+    'the order dmy, mdy or ymd, or days1900 or days1904 for the serial numbers of a spreadsheet',
+    choice(['dmy', 'mdy', 'ymd', 'days1900', 'days1904']),
+  ),
+  repeatedHour: flag(
+    '--repeated-hour <WHICH>',
+    'first or second: the hour of a time that the clocks repeat, if the order of the rows does not decide',
+    choice(['first', 'second']),
+  ),
+  delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+  sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
+  decimalComma: flag('--decimal-comma', 'numbers are written as 1.234,5', toggle),
+  decimalPoint: flag('--decimal-point', 'numbers are written as 1,234.5', toggle),
 };
 
 /** See `toQuestion`. */

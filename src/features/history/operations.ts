@@ -14,6 +14,7 @@ import { infoToLine, printAnswer, printEntries, printPoints } from './commands/p
 import { readingLimits } from './intake/reading-limits.js';
 import {
   entryInputs,
+  importInputs,
   inScope,
   moveInputs,
   pageInputs,
@@ -151,16 +152,7 @@ export const operations = [
   defineCommand({
     usage: 'readings import <file>',
     summary: 'store the readings of a CSV, Excel or Parquet file',
-    flags: fields({
-      dryRun: flag('--dry-run', 'check every row, and store nothing', toggle),
-      device: flag('--device <PRODUCT/ID>', 'the device of rows that name none'),
-      product: flag('--product <NAME>', 'the product of rows that name none'),
-      zone: flag('--zone <NAME>', 'the time zone of times that name none, such as Europe/Berlin'),
-      delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
-      sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
-      decimalComma: flag('--decimal-comma', 'numbers are written as 21,5', toggle),
-      decimalPoint: flag('--decimal-point', 'in a file with semicolons, 1.250 is 1.25', toggle),
-    }),
+    flags: fields(importInputs),
     run: async (work, { file, ...flags }) => {
       await work.require(historyService);
       const { importReadings } = await import('./commands/import-readings.js');

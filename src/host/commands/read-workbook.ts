@@ -7,20 +7,32 @@ import { bytesToText, textToBytes } from '../../core/text.js';
 
 /** What a person says about a workbook. */
 export interface WorkbookOptions {
-  /** It may be missing if only one sheet has cells. */
+  /** It may be missing if only one sheet has a table. */
   readonly sheet?: string | undefined;
-  /** Texts have numbers such as `21,5`, so the real numbers are written like that too. */
-  readonly decimalComma?: boolean | undefined;
 }
 
 /** The text of a cell, or a whole number whose format adds zeros. */
-export type SheetCell = string | { readonly digits: string; readonly shown: string };
+type SheetCell = string | { readonly digits: string; readonly shown: string };
+
+/** The cells of a sheet. A date has no zone. */
+export type SheetRows = readonly (readonly SheetCell[])[];
+
+/** The sheet that an import reads. */
+export interface ChosenSheet {
+  readonly rows: SheetRows;
+  /** See `NumberHints.exact`. */
+  readonly exact: ReadonlySet<string>;
+  /** Names the sheet, if it was chosen among several. */
+  readonly notes: readonly string[];
+}
 
 /** A spreadsheet keeps 15 digits. */
 const exactMax = 1e15;
 /** Strict Open XML has its dates as texts of ISO 8601, in cells of the type `d`. */
 const dateType = /\st=["']d["']/;
 const filledCell = /<((?:\w+:)?c)(\s[^>]*)(?<!\/)>(.*?)<\/\1>/gs;
+/** LibreOffice can write thousands of these at the end of a sheet. The library then copies a million rows again and again, until its stack overflows. */
+const emptyRow = /<((?:\w+:)?row)\b[^>]*(?:\/>|(?<!\/)>(?:\s*<(?:\w+:)?c\b[^>]*\/>)*\s*<\/\1>)/g;
 /** Begins the text that takes a number and its shown form through the library. */
 const paddedMark = '\x16';
 /** Such as `00000` or `"SN"000-000`: places for digits, and fixed texts. */
@@ -32,30 +44,43 @@ export function isWorkbook(start: Uint8Array): boolean {
   return start[0] === 0x50 && start[1] === 0x4b && start[2] === 3;
 }
 
-/** The rows of one sheet. A date has no zone. Rejects with `invalid-value`. */
+/** Reads the named sheet, or the only one that has a table. Rejects with `invalid-value`. */
 export async function readSheet(
   bytes: Uint8Array,
-  { sheet, decimalComma }: WorkbookOptions,
-): Promise<readonly (readonly SheetCell[])[]> {
+  { sheet }: WorkbookOptions,
+  hasTable: (rows: SheetRows) => boolean,
+): Promise<ChosenSheet> {
   const sheets = await readSheets(bytes).catch((error: unknown) => {
     throw invalid(`this archive is no workbook of the type .xlsx, or is damaged: ${errorText(error)}`);
   });
   const filled = sheets.filter(({ data }) => data.length > 0);
-  const [chosen, other] = filled.filter((one) => one.sheet === (sheet ?? one.sheet));
+  const named = filled.filter((one) => one.sheet === (sheet ?? one.sheet));
+  const [chosen, other] = named.length > 1 ? named.filter((one) => hasTable(toRows(one))) : named;
   if (chosen === undefined || other !== undefined) {
     const names = filled.map((one) => one.sheet).join(', ');
     throw invalid(names === '' ? 'this workbook is empty' : `give --sheet with one of these sheets: ${names}`);
   }
-  const toCell = (cell: unknown): SheetCell => {
-    if (typeof cell !== 'string' || !cell.startsWith(paddedMark)) return cellToText(cell, decimalComma === true);
-    const [, digits = '', shown = ''] = cell.split(paddedMark);
-    return { digits, shown };
-  };
-  return chosen.data.map((row) => row.map(toCell));
+  const exact = new Set<string>();
+  for (const row of chosen.data) {
+    for (const cell of row) if (typeof cell === 'number' && cellToText(cell).includes('.')) exact.add(cellToText(cell));
+  }
+  const others = named.filter((one) => one !== chosen).map((one) => one.sheet);
+  const notes = others.length === 0 ? [] : [`sheet: ${chosen.sheet}; no table was found in ${others.join(', ')}`];
+  return { rows: toRows(chosen), exact, notes };
+}
+
+function toRows({ data }: Sheet): SheetRows {
+  return data.map((row) => row.map(toCell));
+}
+
+function toCell(cell: unknown): SheetCell {
+  if (typeof cell !== 'string' || !cell.startsWith(paddedMark)) return cellToText(cell);
+  const [, digits = '', shown = ''] = cell.split(paddedMark);
+  return { digits, shown };
 }
 
 /** CSV with commas, so that an import has the same rules for both. A number keeps the zeros of its format, except in the columns of `isValue`. */
-export function sheetToCsv(rows: readonly (readonly SheetCell[])[], isValue: readonly boolean[] = []): Uint8Array {
+export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, at: number): string => {
     const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
     // As in a CSV file, this is how a sheet marks a missing reading.
@@ -70,7 +95,9 @@ async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
   const { default: read } = await import('read-excel-file/universal');
   const parts = Object.entries(unzipSync(bytes, { filter: ({ name }) => /\.(?:xml|rels)$/.test(name) }));
   const formats = readPaddingFormats(parts.find(([name]) => name.endsWith('/styles.xml'))?.[1]);
-  const fixed = parts.map(([name, xml]) => [name, fixCells(xml, formats)] as const);
+  const fixed = parts.map(
+    ([name, xml]) => [name, name.endsWith('workbook.xml') ? fixDateSystem(xml) : fixCells(xml, formats)] as const,
+  );
   return read(zipSync(Object.fromEntries(fixed), { level: 0 }).buffer, { trim: false });
 }
 
@@ -109,7 +136,33 @@ function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefi
     return toText(paddedMark + digits + paddedMark + showDigits(digits, format));
   };
   const text = bytesToText(xml);
-  return text.includes('sheetData') ? textToBytes(text.replaceAll(filledCell, fix)) : xml;
+  return text.includes('sheetData')
+    ? textToBytes(addAddresses(text).replaceAll(emptyRow, '').replaceAll(filledCell, fix))
+    : xml;
+}
+
+/** The library knows only `1` for true. */
+function fixDateSystem(xml: Uint8Array): Uint8Array {
+  return textToBytes(bytesToText(xml).replace(/\bdate1904\s*=\s*(["'])\s*true\s*\1/, 'date1904="1"'));
+}
+
+/** A row or cell without an address follows the one before it. The library needs the addresses. */
+function addAddresses(xml: string): string {
+  let [row, column] = [0, ''];
+  return xml.replaceAll(/(<(?:\w+:)?(row|c))(?=[\s/>])([^>]*)/g, (tag, start: string, name: string, rest: string) => {
+    const [given, letters, digits] = /\sr\s*=\s*["']([A-Z]*)(\d+)/.exec(rest) ?? [];
+    row = Number(digits ?? row + Number(name === 'row'));
+    column = name === 'row' ? '' : (letters ?? toNextColumn(column));
+    return given === undefined && name === 'c' ? `${start} r="${column}${row}"${rest}` : tag;
+  });
+}
+
+function toNextColumn(letters: string): string {
+  if (letters === '') return 'A';
+  const head = letters.slice(0, -1);
+  return letters.endsWith('Z')
+    ? `${toNextColumn(head)}A`
+    : head + String.fromCharCode(letters.charCodeAt(head.length) + 1);
 }
 
 function findFault(type: string, value: string | undefined, content: string): string | undefined {
@@ -145,16 +198,15 @@ function findElement(xml: string, name: string): string | undefined {
   return found === null ? undefined : (found[2] ?? '');
 }
 
-function cellToText(cell: unknown, hasDecimalComma: boolean): string {
+function cellToText(cell: unknown): string {
   if (typeof cell === 'object' && cell !== null && isDate(cell)) {
     // A date is a fraction of days, which the library rounds down. So a whole second can lack a millisecond.
-    return timeToText(cell.valueOf() + Number(cell.valueOf() % 1000 === 999)).slice(0, -1);
+    return timeToText(cell.valueOf() + Number((cell.valueOf() + 1) % 1000 === 0)).slice(0, -1);
   }
   if (typeof cell === 'string' || typeof cell === 'boolean') return String(cell);
   if (typeof cell !== 'number') return '';
   // In this form an import sees that an id has lost digits.
-  const text = Math.abs(cell) < exactMax ? String(cell) : cell.toExponential().toUpperCase();
-  return hasDecimalComma ? text.replace('.', ',') : text;
+  return Math.abs(cell) < exactMax ? String(cell) : cell.toExponential().toUpperCase();
 }
 
 function invalid(message: string): ClusterError {

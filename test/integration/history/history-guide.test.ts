@@ -215,7 +215,7 @@ describe('the guide to the history', function guide() {
     writeFileSync(join(folder, 'old.csv'), `${text}\nboiler/b3,soon,1,on`);
     assert.match(
       await type('npx scalebus readings import old.csv'),
-      /^2 readings stored, 2 bad rows\n.*\nold.csv:3: .*too old.*\nold.csv:4: write the time/,
+      /^2 readings stored, 2 bad rows\n(?:.*\n)+old.csv:3: .*too old.*\nold.csv:4: write the time/,
     );
   });
 

@@ -46,6 +46,7 @@ export async function readImportPlan(
   }
   const products = new Set(rows.map(({ device }) => nameToRef(device).product));
   const warnings = strays.list().map(({ line, text }) => `Line ${line}: ${text}.`);
+  for (const note of file.notes) warnings.push(`The import has ${note}.`);
   return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults, products, warnings };
 }
 

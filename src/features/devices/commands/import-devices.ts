@@ -1,7 +1,9 @@
 import { readFile } from 'node:fs/promises';
+import { Spellings } from '../../../config/spellings.js';
 import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
 import { findTenant } from '../../../core/tenant-names.js';
+import { bytesToText } from '../../../core/text.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
@@ -9,7 +11,13 @@ import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import type { ProductModel } from '../api/product.js';
 import { fullText } from '../directory/registrations.js';
 import { columnsToText } from './device-columns.js';
-import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
+import {
+  type DeviceFile,
+  type DeviceFileOptions,
+  type DeviceRow,
+  hasDeviceHeader,
+  readDeviceFile,
+} from './read-device-file.js';
 import { StrayTexts } from './setting-cells.js';
 
 /** Flags of `scalebus device import`, and the products of the cluster. */
@@ -38,13 +46,18 @@ const refusals: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded'])
 export function openDeviceFile(path: string, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
   return readFile(path)
     .then(async (bytes) =>
-      isWorkbook(bytes)
-        ? readDeviceFile(sheetToCsv(await readSheet(bytes, options)), { ...options, delimiter: ',' })
-        : readDeviceFile(bytes, options),
+      isWorkbook(bytes) ? openWorkbook(bytes, { ...options, delimiter: ',' }) : readDeviceFile(bytes, options),
     )
     .catch((error: unknown) => {
       throw new ClusterError('invalid-value', `${path}: ${withoutCode(errorText(error))}`);
     });
+}
+
+async function openWorkbook(bytes: Uint8Array, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
+  const sheet = await readSheet(bytes, options, (rows) => hasDeviceHeader(bytesToText(sheetToCsv(rows)), options));
+  const file = readDeviceFile(sheetToCsv(sheet.rows), { ...options, exact: sheet.exact });
+  file.notes.push(...sheet.notes);
+  return file;
 }
 
 /** Imports the good rows of a file, and names each bad one. Rejects if there was a bad one. */
@@ -106,15 +119,23 @@ async function* putRows<Answer>(
   put: Put<Answer>,
 ): AsyncGenerator<Settled<Answer>> {
   const { products = [] } = flags;
-  const { columns, delimiter, rows } = await openDeviceFile(path, flags);
+  const { columns, delimiter, rows, notes } = await openDeviceFile(path, flags);
   if (columns.length > 0) terminal.note(`columns: ${columnsToText(columns)}`);
+  const printNotes = (): void => {
+    for (const note of notes.splice(0)) terminal.note(escapeControls(`${path}: ${note}`));
+  };
+  printNotes();
   const strays = new StrayTexts(products, delimiter);
-  const noteProduct = watchProducts(products, (line, text) => terminal.note(`${path}:${line}: ${text}`));
+  const spellings = new Spellings();
+  for (const { name } of products) spellings.add('product', name);
   const noteProgress = createProgress(terminal);
   const settle = async (row: DeviceRow): Promise<Settled<Answer>> => {
     if ('fault' in row) return { line: row.line, error: new ClusterError('invalid-value', row.fault) };
     const { line, device, entry } = row;
-    noteProduct(row);
+    for (const [what, text] of Object.entries({ ...entry.labels, product: device.slice(0, device.indexOf('/')) })) {
+      const warning = spellings.add(what, text);
+      if (warning !== undefined) terminal.note(escapeControls(`${path}:${line}: ${warning}`));
+    }
     strays.add(row);
     try {
       return { line, device, answer: await put({ device, entry }) };
@@ -128,35 +149,7 @@ async function* putRows<Answer>(
     yield* await Promise.all(batch.splice(0).map(settle));
     noteProgress(() => `${path}: at line ${row.line}`);
   }
+  printNotes();
   yield* await Promise.all(batch.map(settle));
   for (const { line, text } of strays.list()) terminal.note(escapeControls(`${path}:${line}: warning: ${text}`));
-}
-
-/** Says once for each spelling that it is another product, because people expect `BOILER` to mean `boiler`, and to get its settings. */
-function watchProducts(
-  models: readonly ProductModel[],
-  note: (line: number, text: string) => void,
-): (row: { line: number; device: string }) => void {
-  const spellings = new Map<string, Set<string>>();
-  const spellingsOf = (product: string): Set<string> => {
-    const word = product
-      .normalize('NFKC')
-      .toLowerCase()
-      .replace(/[.,;]$/, '');
-    const known = spellings.get(word) ?? new Set([product]);
-    spellings.set(word, known);
-    return known;
-  };
-  for (const { name } of models) spellingsOf(name).add(name);
-  return ({ line, device }) => {
-    const product = device.slice(0, device.indexOf('/'));
-    const known = spellingsOf(product);
-    if (known.has(product)) return;
-    const isCase = [...known].some((one) => one.toLowerCase() === product.toLowerCase());
-    note(
-      line,
-      `${product} is another product than ${[...known].join(' and ')}: ${isCase ? 'case' : 'each character'} matters`,
-    );
-    known.add(product);
-  };
 }

@@ -2,7 +2,7 @@ import { CsvError, parse } from 'csv-parse/sync';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { describeGiven, withoutUndefined } from '../../../core/option-checks.js';
-import { checkCells, createTableDecoder } from '../../../config/table-text.js';
+import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
 import type { DeviceEntry } from '../api.js';
@@ -10,7 +10,7 @@ import type { ProductModel, ValueModel } from '../api/product.js';
 import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
 import { readJsonRow, readJsonText } from './device-json.js';
-import { checkOneNumber, checkTimeCell, readNumberCell, withSettings } from './setting-cells.js';
+import { checkOneNumber, SettingFormats, withSettings } from './setting-cells.js';
 
 /** A row of a device file, or what is wrong with it. `line` is where it begins. */
 export type DeviceRow = { readonly line: number } & (
@@ -25,6 +25,8 @@ export interface DeviceFile {
   readonly delimiter?: string;
   /** They are read when they are asked for, once. */
   readonly rows: AsyncIterable<DeviceRow>;
+  /** What is left out. It grows while the rows are read. */
+  readonly notes: string[];
 }
 
 /** How a file is read. */
@@ -35,6 +37,8 @@ export interface DeviceFileOptions {
   readonly products?: readonly ProductModel[];
   /** In JSON lines, a device may come again with other values. */
   readonly takesRepeats?: boolean;
+  /** See `NumberHints.exact`. */
+  readonly exact?: ReadonlySet<string>;
 }
 
 interface Header {
@@ -52,6 +56,8 @@ interface TypedColumns {
 interface Table extends Header {
   readonly product: string | undefined;
   readonly typed: ReadonlyMap<string, TypedColumns>;
+  readonly formats: SettingFormats;
+  readonly notes: string[];
 }
 
 /** Lines that may stand above the header, such as a title. */
@@ -60,6 +66,9 @@ const chunkLength = 16_384;
 const hashRange = 2 ** 28;
 /** An empty line or a comment among JSON lines. */
 const noJsonRow = /^\s*(?:$|#|\/\/)/;
+const unitCell = /^(?:-|%|°[CF]?|[kMm]?(?:Wh?|V|A|Pa|bar|g|m|s|l)|min|h|ppm|m³|[([].*[)\]])$/;
+/** Such as `1,218.25` or `3 devices`. */
+const sumCell = /^[-\p{Sc}\d.,'\s]+(?:(?<=\s)\S+)?$/u;
 const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
 
 /** Reads devices as CSV or as JSON lines. Cells stay text, unless their title says JSON. Throws `invalid-value` if the file as a whole cannot be read. */
@@ -74,10 +83,10 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   }
   const lines = text.split('\n', titleLinesMax);
   const isJson = /^\s*\{\s*"/.test(lines.find((line) => !noJsonRow.test(line)) ?? '');
-  if (isJson) return { columns: [], rows: readJsonLines(text, given) };
+  if (isJson) return { columns: [], notes: [], rows: readJsonLines(text, given) };
   const header = checkHeader(findHeader(lines, given));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
-  const { product, products = [] } = given;
+  const { product, products = [], exact } = given;
   const typed = new Map<string, TypedColumns>();
   for (const model of products) {
     const { name, settings } = model;
@@ -85,7 +94,14 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   }
   const meant = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
   const columns = header.columns.map((one, at) => meant.find((own) => own[at]?.field === 'setting')?.[at] ?? one);
-  return { columns, delimiter: header.delimiter, rows: readRows(text.slice(start), { ...header, product, typed }) };
+  const formats = new SettingFormats(exact === undefined ? { delimiter: header.delimiter } : { exact });
+  const table: Table = { ...header, product, typed, formats, notes: [] };
+  return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
+}
+
+/** Says whether CSV has a header with a column for the id. */
+export function hasDeviceHeader(text: string, given: DeviceFileOptions): boolean {
+  return text.split('\n', titleLinesMax).some((line, index) => findHeaderIn(line, index, given) !== undefined);
 }
 
 async function* readJsonLines(
@@ -113,16 +129,9 @@ async function* readJsonLines(
 }
 
 async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> {
-  const { index, delimiter, columns } = table;
+  learnFormats(body, table);
   const seen = new Map<string, number>();
-  const findRow = (record: readonly string[], line: number): DeviceRow | undefined => {
-    // Spreadsheets write ="007" to keep the zeros.
-    const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
-    const isSkipped =
-      cells.every((cell) => cell === '') ||
-      cells[0]?.startsWith('# ') === true ||
-      columns.every(({ title }, at) => title === (cells[at] ?? ''));
-    if (isSkipped) return undefined;
+  const findRow = (cells: readonly string[], line: number): DeviceRow | undefined => {
     try {
       const { device, entry } = readRow(table, cells);
       return isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
@@ -130,18 +139,69 @@ async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> 
       return { line, fault: withoutCode(errorText(error)) };
     }
   };
-  let line = index + 2;
-  for (let start = 0; start < body.length;) {
-    const { records, end, isOpen } = readChunk(body, start, delimiter);
-    for (const record of records) {
-      const row = findRow(record, line);
+  for (const { line, cells, skipped } of readRecords(body, table)) {
+    // The parser's message may quote a secret.
+    if (cells === undefined) yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
+    else if (skipped === undefined) {
+      const row = findRow(cells, line);
       if (row !== undefined) yield row;
+    } else table.notes.push(`skipped line ${line}, a row of ${skipped}`);
+  }
+}
+
+/** The other cells of its column say what `1.250` or `01/02/2030` means. */
+function learnFormats(body: string, table: Table): void {
+  if (![...table.typed.values()].some(({ columns }) => columns.some(({ field }) => field === 'setting'))) return;
+  for (const { cells = [], skipped } of readRecords(body, table)) {
+    const product =
+      cellOf(table, cells, 'product') || (table.product ?? cellOf(table, cells, 'id').replace(/\/.*/s, ''));
+    const typed = table.typed.get(product);
+    if (typed === undefined || skipped !== undefined) continue;
+    for (const [at, { field, key, title, isJson }] of typed.columns.entries()) {
+      if (field !== 'setting' || isJson === true) continue;
+      table.formats.learn(title, unprotectCell(cells[at] ?? ''), typed.settings?.[key]?.type);
+    }
+  }
+}
+
+/** A record without cells stands for a quote that is not closed. */
+function* readRecords(
+  body: string,
+  header: Header,
+): Generator<{ readonly line: number; readonly cells?: readonly string[]; readonly skipped?: string | undefined }> {
+  const titles = header.columns.map(({ title }) => title);
+  let [line, count] = [header.index + 2, 0];
+  for (let start = 0; start < body.length;) {
+    const { records, end, isOpen } = readChunk(body, start, header.delimiter);
+    for (const record of records) {
+      // Spreadsheets write ="007" to keep the zeros.
+      const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
+      if (!isFillerRow(cells, titles)) {
+        const skipped = findSkipped(header, cells, count);
+        yield { line, cells, skipped };
+        count += Number(skipped === undefined);
+      }
       line += record.join('').split('\n').length;
     }
-    // The parser's message may quote a secret.
-    if (isOpen) yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
+    if (isOpen) yield { line };
     start = end;
   }
+}
+
+/** Finds a row that is no device. `count` devices stand above it. */
+function findSkipped(header: Header, cells: readonly string[], count: number): string | undefined {
+  const id = cellOf(header, cells, 'id');
+  const filled = cells.filter((cell) => cell !== '');
+  if (count === 0) return id === '' && filled.every((cell) => unitCell.test(cell)) ? 'units' : undefined;
+  const [caption = '', ...sums] = filled;
+  // A main meter may have the id `total`.
+  if (!isTotalCaption(caption) || /^[a-z]/.test(caption) || !sums.every((cell) => sumCell.test(cell))) return undefined;
+  if (id === caption) return `totals; if ${id} is a device, give it a product in its row`;
+  return id === '' || id.split(' ')[0] === String(count) ? 'totals' : undefined;
+}
+
+function cellOf({ columns }: Header, cells: readonly string[], wanted: Column['field']): string {
+  return cells[columns.findIndex(({ field }) => field === wanted)] ?? '';
 }
 
 /** The records of some lines. A chunk that ends within quotes grows, up to the end of the file. It uses no stream, because the console runs it in a browser. */
@@ -252,7 +312,7 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
   const enabled = readFlag(one('enabled'));
   const settings = pairs('setting').map(([name, text]) => {
     const column = columns.find(({ field, key }) => field === 'setting' && key === name);
-    return [name, column && readSettingCell(column, text, typed?.settings?.[name]?.type, table.delimiter)] as const;
+    return [name, column && readSettingCell(column, text, typed?.settings?.[name]?.type, table)] as const;
   });
   const own = withoutUndefined({
     parent: parent === undefined || parent.includes('/') ? parent : `${product}/${parent}`,
@@ -270,7 +330,7 @@ function readSettingCell(
   { title, isJson }: Column,
   cell: string,
   type: ValueModel['type'] | undefined,
-  delimiter: string,
+  { delimiter, formats }: Table,
 ): unknown {
   if (isJson === true) {
     checkOneNumber(title, cell, delimiter);
@@ -278,8 +338,8 @@ function readSettingCell(
   }
   if (type === undefined) return cell;
   if (type !== 'number' && isRounded(cell) && cell.includes('E')) throw roundedError(`${title} to ${cell}`);
-  if (type === 'number' || type === 'integer') return readNumberCell(title, cell, delimiter);
-  if (type === 'time') checkTimeCell(title, cell);
+  if (type === 'number' || type === 'integer') return formats.readNumber(title, cell);
+  if (type === 'time') return formats.readTime(title, cell);
   return type === 'boolean' ? readFlag(cell) : cell;
 }
 

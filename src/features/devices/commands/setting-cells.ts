@@ -1,3 +1,5 @@
+import { DateColumn } from '../../../config/table-dates.js';
+import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
 import { ClusterError } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { DeviceEntry } from '../api.js';
@@ -48,17 +50,37 @@ function isAmbiguous(cell: string, delimiter: string | undefined): boolean {
   return sign === ',' || (sign === '.' && delimiter === ';');
 }
 
-/** Reads a number as spreadsheets write it. The product checks the result. */
-export function readNumberCell(title: string, cell: string, delimiter: string): string {
-  checkOneNumber(title, cell, delimiter);
-  const text = cell.replace('\u2212', '-');
-  return /^-?\d+,\d+$/.test(text) ? text.replace(',', '.') : text;
-}
+/** Reads numbers and dates as spreadsheets write them. Give it each cell with `learn` first. The product checks the results. */
+export class SettingFormats {
+  readonly #numbers: TableNumbers;
+  readonly #dates = new Map<string, DateColumn>();
 
-/** Throws for the count of days as which a spreadsheet saves a date without a format. It would be a time in 1970. */
-export function checkTimeCell(title: string, cell: string): void {
-  if (!/^\d{1,6}(?:[.,]\d+)?$/.test(cell)) return;
-  throw new ClusterError('invalid-value', `${title} is ${cell}: write a date such as 2030-01-31`);
+  constructor(hints: NumberHints) {
+    this.#numbers = new TableNumbers(hints);
+  }
+
+  learn(title: string, cell: string, type: ValueModel['type'] | undefined): void {
+    if (type === 'number' || type === 'integer') this.#numbers.learn(title, cell);
+    if (type !== 'time') return;
+    const dates = this.#dates.get(title) ?? new DateColumn();
+    this.#dates.set(title, dates);
+    dates.learn(cell);
+  }
+
+  /** Throws `invalid-value` if the cell can mean two numbers. */
+  readNumber(title: string, cell: string): string {
+    const meanings = this.#numbers.read(title, cell);
+    if (meanings.length < 2) return meanings[0] ?? cell;
+    const [whole, fraction] = meanings.toSorted((one, other) => one.length - other.length);
+    throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole} or ${fraction}0`);
+  }
+
+  /** Throws `invalid-value` if the cell can mean two dates. So does the serial number of a date, which would be a time in 1970. */
+  readTime(title: string, cell: string): string {
+    const remedy = 'write a date such as 2030-01-31';
+    if (/^\d{1,6}(?:[.,]\d+)?$/.test(cell)) throw new ClusterError('invalid-value', `${title} is ${cell}: ${remedy}`);
+    return /^\d{4}-\d\d-\d\d/.test(cell) ? cell : (this.#dates.get(title)?.findIso(cell, remedy) ?? cell);
+  }
 }
 
 interface Finding {

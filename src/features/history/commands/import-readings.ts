@@ -1,10 +1,11 @@
 import { open } from 'node:fs/promises';
 import { basename } from 'node:path';
+import { Spellings } from '../../../config/spellings.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { HistoryPoint } from '../api.js';
-import type { FileOptions } from '../files/row-reader.js';
+import type { FileOptions } from '../files/file-options.js';
 import { checkPoint, weighPoint } from '../query/check-point.js';
 import type { WriteRequest, WriteResult } from '../wires.js';
 import { type OpenedFile, openReadingsFile } from './open-readings-file.js';
@@ -39,8 +40,10 @@ export async function importReadings(
   };
   const handle = await open(path).catch(placeError);
   const run = new Import(work, path, (points) => write({ points, dryRun, skipsFaults: true, source: basename(path) }));
+  const progress = createProgress(work.terminal);
+  const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
-    await run.read(await openReadingsFile(handle, flags));
+    await run.read(await openReadingsFile(handle, { ...flags, onSurvey }));
   } catch (error) {
     const { readings } = run.counts;
     if (!dryRun && readings > 0) work.terminal.note(`${readings} readings are stored; a second import doubles nothing`);
@@ -61,6 +64,7 @@ class Import {
   readonly #work: Work;
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
+  readonly #spellings = new Spellings();
   #batch: { readonly line: number; readonly point: HistoryPoint }[] = [];
   #faults: Fault[] = [];
   #weight = 0;
@@ -75,13 +79,15 @@ class Import {
     const { terminal } = this.#work;
     const meanings = file.columns.flatMap(({ title, role }) => {
       if (role === 'unused') return [];
-      return role === title.replace('_', '') ? title : `${title} (${role})`;
+      return role === title.replace('_', '') ? title : `${title} (${role})`.trim();
     });
     terminal.note(escapeControls(`columns: ${meanings.join(', ')}`));
+    for (const note of file.notes) terminal.note(escapeControls(note));
     const progress = createProgress(terminal);
     for await (const rows of file.rows) {
       for (const row of rows) {
         if ('fault' in row) this.#faults.push(row);
+        else if ('skipped' in row) this.#note(row.line, `skipped a row of ${row.skipped}`);
         else if (row.point === undefined) this.counts.empty += 1;
         else this.#add(row.line, row.point);
         if (this.#weight >= batchWeightMax || this.#faults.length >= shownFaultsMax) await this.#send();
@@ -92,17 +98,32 @@ class Import {
       );
     }
     await this.#send();
-    const warning = file.findWarning?.();
-    if (warning !== undefined) terminal.note(escapeControls(`${this.#path}: ${warning}`));
+  }
+
+  #note(line: number, text: string): void {
+    this.#work.terminal.note(escapeControls(`${this.#path}:${line}: ${text}`));
   }
 
   #add(line: number, given: HistoryPoint): void {
     try {
       const point = checkPoint(given);
+      this.#checkSpelling(line, point);
       this.#batch.push({ line, point });
       this.#weight += weighPoint(point);
     } catch (error) {
       this.#faults.push({ line, fault: withoutCode(errorText(error)) });
+    }
+  }
+
+  #checkSpelling(line: number, { device, properties }: HistoryPoint): void {
+    const check = (what: string, text: string): void => {
+      const warning = this.#spellings.add(what, text);
+      if (warning !== undefined) this.#note(line, warning);
+    };
+    check('device', device);
+    for (const [path, value] of Object.entries(properties)) {
+      check('property', path);
+      if (typeof value === 'string') check(`value of ${path}`, value);
     }
   }
 
@@ -118,9 +139,7 @@ class Import {
     }
     for (const { line, fault } of faults.toSorted((one, other) => one.line - other.line)) {
       this.counts.bad += 1;
-      if (this.counts.bad <= shownFaultsMax) {
-        this.#work.terminal.note(escapeControls(`${this.#path}:${line}: ${fault}`));
-      }
+      if (this.counts.bad <= shownFaultsMax) this.#note(line, fault);
     }
   }
 }

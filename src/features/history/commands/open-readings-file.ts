@@ -4,11 +4,14 @@ import { buffer } from 'node:stream/consumers';
 import zlib from 'node:zlib';
 import { errorText } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
-import { isWorkbook, readSheet, sheetToCsv } from '../../../host/commands/read-workbook.js';
-import { invalid, valueRoles } from '../files/file-columns.js';
+import { isWorkbook, readSheet, type SheetRows, sheetToCsv } from '../../../host/commands/read-workbook.js';
+import { findColumns, invalid, valueRoles } from '../files/file-columns.js';
+import { findHeader, type Header, headLines } from '../files/find-header.js';
+import type { Pass } from '../files/open-table.js';
 import { readCsv } from '../files/read-csv.js';
 import type { ParquetSource } from '../files/read-parquet.js';
-import type { FileOptions, ReadingsFile } from '../files/row-reader.js';
+import type { FileOptions } from '../files/file-options.js';
+import type { ReadingsFile } from '../files/row-reader.js';
 
 /** A file that is being read. */
 export interface OpenedFile extends ReadingsFile {
@@ -17,13 +20,14 @@ export interface OpenedFile extends ReadingsFile {
 }
 
 const chunkBytes = 65_536;
-/** The header is among the first rows. */
-const headRows = 100;
+/** What is surveyed of a pipe stays in memory until it is read again. */
+const pipeSurveyLength = 64_000_000;
 const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /** Opens a CSV file, also with gzip, a workbook or a Parquet file, as its first bytes say. A pipe cannot bring Parquet. Throws `invalid-value`. */
 export async function openReadingsFile(handle: FileHandle, options: FileOptions): Promise<OpenedFile> {
-  const { size } = await handle.stat();
+  const stats = await handle.stat();
+  const { size } = stats;
   const readAt = async (position: number | null, length: number): Promise<Uint8Array<ArrayBuffer>> => {
     const bytes = new Uint8Array(length);
     const { bytesRead } = await handle.read(bytes, 0, length, position);
@@ -38,31 +42,41 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     return { ...file, shareAt: (line) => line / file.rowCount };
   }
   let readBytes = 0;
-  async function* readChunks(): AsyncGenerator<Uint8Array> {
-    for (let chunk = first; chunk.length > 0; chunk = await readAt(null, chunkBytes)) {
-      readBytes += chunk.length;
+  const kept = new Map([[0, Promise.resolve(first)]]);
+  const readPipe = (position: number, pass: Pass): Promise<Uint8Array> => {
+    const reading = kept.get(position) ?? readAt(null, chunkBytes).then((chunk) => chunk.slice());
+    if (pass === 'last') kept.delete(position);
+    else kept.set(position, reading);
+    return reading;
+  };
+  async function* readChunks(pass: Pass): AsyncGenerator<Uint8Array> {
+    for (let position = 0; ;) {
+      const chunk = await (stats.isFile() ? readAt(position, chunkBytes) : readPipe(position, pass));
+      if (chunk.length === 0) return;
+      position += chunk.length;
+      readBytes = position;
       yield chunk;
     }
   }
-  if (isWorkbook(first)) return openWorkbook(await buffer(readChunks()), options);
-  const chunks = first[0] === 0x1f && first[1] === 0x8b ? gunzip(readChunks()) : readChunks();
-  return { ...(await readCsv(chunks, options)), shareAt: () => readBytes / size };
+  if (isWorkbook(first)) return openWorkbook(await buffer(readChunks('last')), { ...options, delimiter: ',' });
+  const read = first[0] === 0x1f && first[1] === 0x8b ? (pass: Pass) => gunzip(readChunks(pass)) : readChunks;
+  const surveyLength = stats.isFile() ? Infinity : pipeSurveyLength;
+  return { ...(await readCsv({ read, surveyLength }, options)), shareAt: () => readBytes / size };
 }
 
 async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
-  const rows = await readSheet(bytes, options);
-  const { columns } = await openCsv(sheetToCsv(rows.slice(0, headRows)), options);
+  const findHeaderOf = (all: SheetRows): Header | undefined =>
+    findHeader(bytesToText(sheetToCsv(all.slice(0, headLines))), options);
+  const { rows, exact, notes } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
+  const header = findHeaderOf(rows);
   // With its zeros, the reading 00042 of a meter would be a text.
-  const isValue = columns.map(({ role }) => rolesOfValues.has(role));
-  return openCsv(sheetToCsv(rows, isValue), options);
-}
-
-async function openCsv(csv: Uint8Array, options: FileOptions): Promise<OpenedFile> {
-  let readBytes = 0;
-  async function* readChunks(): AsyncGenerator<Uint8Array> {
-    for (; readBytes < csv.length; readBytes += chunkBytes) yield csv.subarray(readBytes, readBytes + chunkBytes);
+  const isValue = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
+  const csv = sheetToCsv(rows, isValue);
+  async function* read(): AsyncGenerator<Uint8Array> {
+    for (let at = 0; at < csv.length; at += chunkBytes) yield csv.subarray(at, at + chunkBytes);
   }
-  return { ...(await readCsv(readChunks(), { ...options, delimiter: ',' })), shareAt: () => readBytes / csv.length };
+  const file = await readCsv({ read, exact }, options);
+  return { ...file, notes: [...notes, ...file.notes], shareAt: (line) => line / rows.length };
 }
 
 async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

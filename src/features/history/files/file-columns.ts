@@ -1,4 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
+import type { FileOptions } from './file-options.js';
+import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.js';
 
 /** The columns that hold the value of a row with a property. */
 export const valueRoles = ['value', 'number', 'text', 'boolean', 'long', 'unsignedlong'] as const;
@@ -8,6 +10,8 @@ export type Role =
   | 'device'
   | 'product'
   | 'time'
+  | 'time of day'
+  | 'skipped'
   | 'property'
   | 'type'
   | (typeof valueRoles)[number]
@@ -24,41 +28,49 @@ const keyRoles: ReadonlyMap<string, Role> = new Map([
   ['device', 'device'],
   ['deviceid', 'device'],
   ['product', 'product'],
-  ['time', 'time'],
-  ['timems', 'time'],
-  ['timestamp', 'time'],
-  ['datetime', 'time'],
 ]);
 
-/** Says whether these titles can be a header. */
-export function hasTimeColumn(titles: readonly string[]): boolean {
-  return titles.length > 1 && titles.some((title) => keyRoles.get(toKey(title)) === 'time');
-}
+/** The columns beside `last_changed` in a history from Home Assistant. */
+const entityTitles: ReadonlyMap<string, string> = new Map([
+  ['entity_id', 'property'],
+  ['state', 'value'],
+]);
 
 /** Says whether a column with this title would be no property. */
 export function isKeyTitle(title: string): boolean {
-  return toKey(title) === 'property' || findRole(title, false) !== 'reading';
+  return toKey(title) === 'property' || isTimeTitle(title) || findRole(title, false) !== 'reading';
 }
 
 /**
  * A file with a column `property` has one reading in each row. In other files each further column is a property, as is each one whose
  * title has an apostrophe. `toTitle` removes that. Throws `invalid-value`.
  */
-export function findColumns(titles: readonly string[], toTitle = (cell: string) => cell): readonly FileColumn[] {
+export function findColumns(
+  given: TableHead,
+  { timeColumn, rename = {} }: FileOptions,
+  toTitle = (cell: string) => cell,
+): readonly FileColumn[] {
+  const head = { ...given, titles: renameTitles(given.titles, rename) };
+  const { time, clock, ends } = findTimeColumns(head, timeColumn);
+  const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
+  const titles = hasEntities ? head.titles.map((title) => entityTitles.get(title) ?? title) : head.titles;
   const isLong = titles.some((title) => toKey(title) === 'property');
-  const columns = titles.map((cell) => ({ title: toTitle(cell), role: findRole(cell, isLong) }));
+  const roleAt = (at: number): Role => {
+    if (at === time || at === clock) return at === time ? 'time' : 'time of day';
+    return ends.includes(at) ? 'skipped' : findRole(titles[at] ?? '', isLong);
+  };
+  const columns = head.titles.map((cell, at) => ({ title: toTitle(cell), role: roleAt(at) }));
   const seen = new Map<string, string>();
   for (const { title, role } of columns) {
     const key = role === 'reading' ? `reading ${title}` : role;
     const other = seen.get(key);
-    if (other !== undefined && role !== 'unused') {
+    if (other !== undefined && role !== 'unused' && role !== 'skipped') {
       throw invalid(`the columns ${other} and ${title} mean the same: rename one`);
     }
     seen.set(key, title);
   }
-  if (!seen.has('time')) throw invalid('no column has the name time');
   if (isLong && !valueRoles.some((role) => seen.has(role))) {
-    throw invalid('beside the column property, give a column value');
+    throw invalid('beside the column property, give a column value, for example with --rename TITLE=value');
   }
   return columns;
 }
@@ -68,16 +80,25 @@ export function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
 }
 
+/** A repeated title of a property gets a number, as in `Usage (2)`. */
+function renameTitles(titles: readonly string[], rename: Readonly<Record<string, string>>): readonly string[] {
+  const counts = new Map<string, number>();
+  const unique = titles.map((title) => {
+    const count = (counts.get(title) ?? 0) + 1;
+    counts.set(title, count);
+    return count === 1 || isKeyTitle(title) || toKey(title) === 'value' ? title : `${title} (${count})`;
+  });
+  const names = new Map(Object.entries(rename));
+  const unknown = [...names.keys()].find((title) => !unique.includes(title));
+  if (unknown !== undefined)
+    throw invalid(`--rename: there is no column ${unknown} among ${unique.slice(0, 20).join(', ')}`);
+  return unique.map((title) => names.get(title) ?? title);
+}
+
 function findRole(title: string, isLong: boolean): Role {
   const key = toKey(title);
   // pandas gives this title to the row numbers of a file that it has read and written again.
   const role = title === '' || title === 'Unnamed: 0' ? 'unused' : keyRoles.get(key);
   if (role !== undefined || !isLong) return role ?? 'reading';
-  const own = (['property', 'type', ...valueRoles] as const).find((one) => one === key);
-  if (own !== undefined) return own;
-  throw invalid(`the column ${title} has no meaning beside the column property: remove it`);
-}
-
-function toKey(title: string): string {
-  return title.toLowerCase().replaceAll(/[\s_-]/g, '');
+  return (['property', 'type', ...valueRoles] as const).find((one) => one === key) ?? 'skipped';
 }

@@ -1,7 +1,7 @@
+import { isDateCell } from '../../../config/table-dates.js';
+import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { HistoryValue } from '../api.js';
-import { findTimesInZone, type Offsets } from '../../../core/time/zone-offsets.js';
-import { findDateMs, findWrittenTime, type WrittenTime } from '../query/time-text.js';
 import { invalid } from './file-columns.js';
 import { unprotectText } from './spreadsheet-text.js';
 
@@ -9,23 +9,107 @@ import { unprotectText } from './spreadsheet-text.js';
 const missing = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;
 /** In other letter cases it is a usual state, as of a fault. */
 const missingInPython = 'None';
-const plainNumber = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
-/** Such as `1,5`, `1 200`, `(3)`, `12 %` or `€4`. */
+/** Among numbers, these are gaps too. */
+const noState = /^(?:unavailable|unknown|undefined|-{2,})$/i;
+/** Such as `1,23,4` or `1 2`. */
 const otherNumber = /^[(\p{Sc}\s+−–-]*\p{Nd}[\p{Nd}\s.,'’．，]*(?:e[+-]?\d+)?[)%\p{Sc}\s-]*$/iu;
 /** A calculation that has failed, such as `inf` or `#DIV/0!`. */
 const failure = /^(?:[+-]?inf(?:inity)?|#[A-Z/\d]+[!?]|#{3,})$/i;
 /** Such as `007` or `10.0.0.1`: a number would lose a part of them. */
 const code = /^(?:0\d+|\d{1,3}(?:\.\d{1,3}){3})$/;
 
-/** The value of a cell of a CSV file; `undefined` if it has none. `type` is empty unless the row names one. Throws `invalid-value`. */
-export function readValueCell(cell: string, type: string, hasDecimalComma: boolean): HistoryValue | undefined {
-  if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
-  if (type === '' && cell.startsWith("'")) return unprotectText(cell);
-  const text = unprotectText(cell).trim();
-  if (isMissing(text)) return undefined;
-  if (type !== '') return readTyped(text, type, hasDecimalComma);
-  if (code.test(text)) return text;
-  return findBoolean(text) ?? readNumber(text, false, hasDecimalComma) ?? cell;
+/** The cells of further properties are read one by one. */
+const propertiesMax = 100_000;
+const namedMax = 20;
+
+/** What the cells of one property hold. */
+interface Tally {
+  numbers: number;
+  texts: number;
+  /** It has a number such as `980`. Without one, `1.250` may come from a program that always writes three decimals. */
+  hasWhole: boolean;
+  /** The first number such as `1.250` or `1,250`. */
+  grouped?: string;
+}
+
+/** Reads the values that a file has as strings. Give it each cell with `learn` first. `type` is empty unless the row names one. */
+export class ValueReader {
+  readonly #numbers: TableNumbers;
+  readonly #hints: NumberHints;
+  readonly #tallies = new Map<string, Tally>();
+
+  constructor(hints: NumberHints) {
+    this.#hints = hints;
+    this.#numbers = new TableNumbers(hints);
+  }
+
+  learn(path: string, cell: string, type: string): void {
+    if ((type !== '' && type !== 'number') || cell.startsWith("'")) return;
+    if (isMissing(cell) || noState.test(cell) || code.test(cell) || findBoolean(cell) !== undefined) return;
+    const tally: Tally = this.#tallies.get(path) ?? { numbers: 0, texts: 0, hasWhole: false };
+    if (this.#tallies.size < propertiesMax) this.#tallies.set(path, tally);
+    const text = withoutSymbol(cell);
+    if (this.#numbers.learn(path, text)) tally.numbers += 1;
+    else tally.texts += Number(!isBadNumber(cell));
+    tally.hasWhole ||= /^[+-]?\d{1,3}$/.test(text);
+    if (/^[+-]?[1-9]\d{0,2}[.,]\d{3}$/.test(text)) tally.grouped ??= text;
+  }
+
+  /** `undefined` if the cell has no value. Throws `invalid-value`. */
+  read(path: string, cell: string, type: string): HistoryValue | undefined {
+    if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
+    if (type === '' && cell.startsWith("'")) return unprotectText(cell);
+    const text = unprotectText(cell).trim();
+    if (isMissing(text)) return undefined;
+    if (type === '') return findBoolean(text) ?? this.#readUntyped(path, text);
+    return type === 'number' ? Number(this.#findNumber(path, text) ?? this.#refuse(text)) : readTyped(text, type);
+  }
+
+  /** Says how the values are read, where a person could expect something else. */
+  *describe(): Generator<string> {
+    if (this.#numbers.hasComma) yield 'numbers: with a decimal comma';
+    const tallies = [...this.#tallies];
+    yield* tallies.flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped)).slice(0, namedMax);
+    const texts = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
+    if (texts.length > 0)
+      yield `stored as text: ${texts.slice(0, namedMax).join(', ')}${texts.length > namedMax ? ', …' : ''}`;
+  }
+
+  #describeGrouped(path: string, text: string): readonly string[] {
+    const [plain = text, other] = this.#numbers.read(path, text);
+    if (other === undefined) return plain === text ? [] : [`${path}: ${text} is ${plain}`];
+    if (!this.#assumesPoint(path, text)) return [];
+    return [
+      `warning: ${path}: ${text} is read with a decimal point; give --decimal-comma if it is ${other}, or else --decimal-point`,
+    ];
+  }
+
+  #readUntyped(path: string, text: string): HistoryValue | undefined {
+    const isCode = code.test(text);
+    const plain = isCode ? undefined : this.#findNumber(path, text);
+    if (plain !== undefined) return /^-?\d{16,}$/.test(plain) ? BigInt(plain) : Number(plain);
+    if (!isCode && isBadNumber(text)) this.#refuse(text);
+    const { numbers = 0, texts = 0 } = this.#tallies.get(path) ?? {};
+    // A few texts among numbers are rather mistakes than a change of the type.
+    if (numbers < Math.max(1, texts)) return text;
+    if (noState.test(text)) return undefined;
+    throw invalid(`${describeGiven(text)} is no number, as the other values are; a text begins with '`);
+  }
+
+  #findNumber(path: string, text: string): string | undefined {
+    const [plain, other] = this.#numbers.read(path, withoutSymbol(text));
+    if (other === undefined || this.#assumesPoint(path, text)) return plain;
+    throw invalid(`${text} has two meanings: give --decimal-point for ${plain}, or --decimal-comma for ${other}`);
+  }
+
+  #assumesPoint(path: string, text: string): boolean {
+    return text.includes('.') && !this.#numbers.hasComma && this.#tallies.get(path)?.hasWhole === false;
+  }
+
+  #refuse(text: string): never {
+    const example = `1234${this.#hints.given ?? '.'}5`;
+    throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a text begins with '`);
+  }
 }
 
 /** Says whether a cell with this text has no value. */
@@ -39,39 +123,7 @@ export function cellToText(cell: unknown): string {
   return typeof cell === 'string' ? cell : '';
 }
 
-/** A time from a text, a number or a date. Throws `invalid-value`. */
-export function readTimeCell(cell: unknown, title: string, offsetAt: Offsets | undefined): number {
-  const dateMs = findDateMs(cell);
-  if (dateMs !== undefined) return dateMs;
-  const text = cellToText(cell).trim();
-  if (text === '') throw invalid('the time is empty');
-  if (/^\d{9,19}(?:\.\d+)?$/.test(text)) return epochToMs(text, /ms$/i.test(title));
-  const written = findWrittenTime(text);
-  if (written === undefined) throw invalid(`write the time as 2026-01-31T08:00:00Z, not as ${describeGiven(text)}`);
-  return toTime(written, text, offsetAt);
-}
-
-/** The time that a date with or without an offset means. Throws `invalid-value` unless that is exactly one. */
-export function toTime({ clockMs, offsetMs }: WrittenTime, text: string, offsetAt: Offsets | undefined): number {
-  if (offsetMs !== undefined) return clockMs - offsetMs;
-  if (offsetAt === undefined) throw invalid(`${text} names no time zone: give --zone, such as UTC or Europe/Berlin`);
-  const [timeMs, second] = findTimesInZone(clockMs, offsetAt);
-  if (timeMs !== undefined && second === undefined) return timeMs;
-  throw invalid(
-    `the clocks ${timeMs === undefined ? 'skip' : 'repeat'} ${text} in this zone: write it with its offset`,
-  );
-}
-
-/** The number of digits tells seconds from their parts, for all times from 1973 on. */
-function epochToMs(text: string, isMs: boolean): number {
-  const [whole = '', part = ''] = text.split('.');
-  if (isMs) return Number(whole);
-  if (whole.length <= 11) return Number(whole + part.padEnd(3, '0').slice(0, 3));
-  return Number(whole.slice(0, whole.length - 3 * Math.floor((whole.length - 12) / 3)));
-}
-
-function readTyped(text: string, type: string, hasDecimalComma: boolean): HistoryValue | undefined {
-  if (type === 'number') return readNumber(text, true, hasDecimalComma);
+function readTyped(text: string, type: string): HistoryValue {
   if (type === 'long') {
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
     throw invalid(
@@ -88,15 +140,11 @@ function findBoolean(text: string): boolean | undefined {
   return /^(?:true|false)$/i.test(text) ? text.toLowerCase() === 'true' : undefined;
 }
 
-function readNumber(text: string, isNeeded: boolean, hasDecimalComma: boolean): number | bigint | undefined {
-  // The dot becomes a comma, which no number has.
-  const dotted = hasDecimalComma ? text.replaceAll(/[.,]/g, (sign) => (sign === ',' ? '.' : ',')) : text;
-  const plain = dotted.replaceAll('\u2212', '-');
-  if (plain.length <= 400 && plainNumber.test(plain)) {
-    const isLong = !isNeeded && /^-?\d{16,}$/.test(plain);
-    return isLong ? BigInt(plain) : Number(plain);
-  }
-  if (!isNeeded && (text.length > 40 || !(otherNumber.test(text) || failure.test(text)))) return undefined;
-  const remedy = hasDecimalComma ? 'write it as 1234,5' : 'write it as 1234.5, or give --decimal-comma for 1234,5';
-  throw invalid(`${describeGiven(text)} is no plain number: ${remedy}${isNeeded ? '' : "; a text begins with '"}`);
+function isBadNumber(text: string): boolean {
+  return text.length <= 40 && (otherNumber.test(text) || failure.test(text)) && !isDateCell(text);
+}
+
+/** `$4` and `45 %` are 4 and 45. */
+function withoutSymbol(text: string): string {
+  return text.replace(/^(-?)\p{Sc}\s?|\s?[%\p{Sc}]$/u, '$1');
 }

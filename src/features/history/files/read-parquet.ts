@@ -11,9 +11,11 @@ import { timeToText } from '../../../core/date-text.js';
 import { errorText } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
 import { findDateMs } from '../query/time-text.js';
-import { invalid } from './file-columns.js';
-import { readTimeCell, toTime } from './read-cells.js';
-import { type FileOptions, type FileRow, type ReadingsFile, RowReader } from './row-reader.js';
+import { findColumns, invalid } from './file-columns.js';
+import { openTable } from './open-table.js';
+import { cellToText } from './read-cells.js';
+import type { FileOptions } from './file-options.js';
+import type { ReadingsFile, TableRow } from './row-reader.js';
 
 /** A Parquet file, and what unpacks its pages. Snappy is built in. */
 export interface ParquetSource {
@@ -24,6 +26,7 @@ export interface ParquetSource {
 /** A group of rows is read at once. The usual tools write at most a million. */
 const groupLimits = { rowsMax: 5_000_000, bytesMax: 2 ** 30 } as const;
 const batchRows = 1000;
+const sampleRows = 100;
 /** The decoder of the library drops a byte order mark at the start of a text. */
 const parsers = { stringFromBytes: (bytes: Uint8Array | undefined) => bytes && bytesToText(bytes) };
 
@@ -40,13 +43,21 @@ export async function readParquet(
   const elements = parquetSchema(metadata)
     .children.map(({ element }) => element)
     .filter(({ name }) => !/^__index_level_\d+__$/.test(name));
-  const reader = new RowReader(
-    elements.map(({ name }) => name),
-    options,
-    'parquet',
-  );
-  const rows = readRows(source, metadata, elements, reader);
-  return { columns: reader.columns, rows, rowCount: Number(metadata.num_rows) };
+  const { value: first = [] } = await readRows(source, metadata, elements).next();
+  const sample = first.slice(0, sampleRows).map(({ cells }) => cells.map((cell) => cellToText(toLocalText(cell))));
+  const columns = findColumns({ titles: elements.map(({ name }) => name), sample }, options);
+  const time = elements[columns.findIndex(({ role }) => role === 'time')];
+  const isLocal =
+    time?.logical_type?.type === 'TIMESTAMP' ? !time.logical_type.isAdjustedToUTC : time?.converted_type === 'DATE';
+  const local = isLocal || columns.some(({ role }) => role === 'time of day') ? time : undefined;
+  const read = (): AsyncIterable<readonly TableRow[]> => readRows(source, metadata, elements, local);
+  return { ...(await openTable({ columns, format: 'parquet', read }, options)), rowCount: Number(metadata.num_rows) };
+}
+
+/** The library gives a date without a zone as if it were in UTC. */
+function toLocalText(cell: unknown): unknown {
+  const clockMs = findDateMs(cell) ?? Number.NaN;
+  return Number.isNaN(clockMs) ? cell : timeToText(clockMs).slice(0, -1);
 }
 
 function checkGroups({ row_groups: groups }: FileMetaData, compressors: Compressors): void {
@@ -65,16 +76,8 @@ async function* readRows(
   source: ParquetSource,
   metadata: FileMetaData,
   elements: readonly SchemaElement[],
-  reader: RowReader,
-): AsyncGenerator<readonly FileRow[]> {
-  const time = elements[reader.columns.findIndex(({ role }) => role === 'time')];
-  const isLocal =
-    time?.logical_type?.type === 'TIMESTAMP' ? !time.logical_type.isAdjustedToUTC : time?.converted_type === 'DATE';
-  const toTimeMs = (cell: unknown): number => {
-    const clockMs = isLocal ? findDateMs(cell) : undefined;
-    if (clockMs === undefined) return readTimeCell(cell, time?.name ?? '', reader.offsetAt);
-    return toTime({ clockMs, offsetMs: undefined }, timeToText(clockMs).slice(0, -1), reader.offsetAt);
-  };
+  local?: SchemaElement,
+): AsyncGenerator<readonly TableRow[], undefined> {
   let rowStart = 0;
   for (const group of metadata.row_groups) {
     const [first, rowEnd] = [rowStart + 1, rowStart + Number(group.num_rows)];
@@ -85,8 +88,10 @@ async function* readRows(
     );
     for (let at = 0; at < objects.length; at += batchRows) {
       yield objects.slice(at, at + batchRows).map((object, index) => {
-        const cells = elements.map(({ name }): unknown => object[name]);
-        return reader.read(first + at + index, cells, toTimeMs);
+        const cells = elements.map(({ name }): unknown =>
+          name === local?.name ? toLocalText(object[name]) : object[name],
+        );
+        return { line: first + at + index, cells };
       });
     }
     rowStart = rowEnd;

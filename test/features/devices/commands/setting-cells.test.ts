@@ -67,13 +67,21 @@ describe('the settings in a file of devices', () => {
   });
 
   it('may have a decimal comma, and are refused where they can mean two numbers or have lost digits', async () => {
-    assert.deepEqual(await read('id;limit;code\na;85,5\nb;\u22123\nc;1.250\nd;1,250\ne;;1,23457E+15'), [
+    assert.deepEqual(await read('id;limit;code\na;85,5\nb;\u22123.0\nc;1.250\nd;1,250\ne;;1,23457E+15'), [
       { limit: 85.5 },
       { limit: -3 },
       'limit is 1.250: write 1250 or 1.2500',
       'limit is 1,250: write 1250 or 1.2500',
       'a spreadsheet has rounded code to 1,23457E+15: format the column as text',
     ]);
+  });
+
+  it('get their decimal separator and the order of their dates from the other rows', async () => {
+    assert.deepEqual(await read('id;limit;since\na;1.250;01/02/2030\nb;85,5;25/02/2030'), [
+      { limit: 1250, since: '2030-02-01' },
+      { limit: 85.5, since: '2030-02-25' },
+    ]);
+    assert.match(String(await read('id,since\na,01/02/2030')), /can be 2030-02-01 .* or 2030-01-02/);
   });
 
   it('are refused as the count of days of a spreadsheet, or as JSON with a point for thousands', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -12,7 +12,8 @@ import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { openReadingsFile } from '../../../../src/features/history/commands/open-readings-file.js';
 import { readCsv } from '../../../../src/features/history/files/read-csv.js';
 import { readParquet } from '../../../../src/features/history/files/read-parquet.js';
-import type { FileOptions, ReadingsFile } from '../../../../src/features/history/files/row-reader.js';
+import type { FileOptions } from '../../../../src/features/history/files/file-options.js';
+import type { ReadingsFile } from '../../../../src/features/history/files/row-reader.js';
 import { WideTable } from '../../../../src/features/history/files/wide-table.js';
 import { csvHeader, pointsToCsv } from '../../../../src/features/history/files/write-csv.js';
 import { pointsToParquet } from '../../../../src/features/history/files/write-parquet.js';
@@ -48,14 +49,22 @@ async function readRows({ rows }: ReadingsFile): Promise<unknown[]> {
   const found: unknown[] = [];
   for await (const batch of rows) {
     found.push(
-      ...batch.map((row) => ('fault' in row ? `${row.line}: ${row.fault}` : row.point && checkPoint(row.point))),
+      ...batch.map((row) =>
+        'point' in row
+          ? row.point && checkPoint(row.point)
+          : `${row.line}: ${'fault' in row ? row.fault : row.skipped}`,
+      ),
     );
   }
   return found;
 }
 
+function openCsv(file: string | Uint8Array, options: FileOptions = {}, size = 64): Promise<ReadingsFile> {
+  return readCsv({ read: () => cut<Uint8Array>(Buffer.from(file), size) }, options);
+}
+
 async function fromCsv(file: string | Uint8Array, options: FileOptions = {}, size = 64): Promise<unknown[]> {
-  return readRows(await readCsv(cut(typeof file === 'string' ? Buffer.from(file) : file, size), options));
+  return readRows(await openCsv(file, options, size));
 }
 
 async function fromParquet(bytes: Uint8Array, options: FileOptions = {}): Promise<unknown[]> {
@@ -161,7 +170,7 @@ describe('CSV files of readings', () => {
     const found = await fromCsv(`device,time,t\r\n${rows.join('\r\n')}`, { zone: 'Europe/Berlin' });
     assert.match(
       found.filter((row) => typeof row === 'string').join('\n'),
-      /^4: write the time.*\n5: the clocks repeat.*\n6: the clocks skip.*\n7: .*--decimal-comma.*\n8: cell 4 has no column.*\n10: t: 'broken' is no number.*\n11: .*--product\n12: a quote is not closed.*$/,
+      /^4: .*--date-format.*\n5: the clocks repeat.*\n6: the clocks skip.*\n7: .*--decimal-comma.*\n8: cell 4 has no column.*\n10: t: 'broken' is no number.*\n11: .*--product\n12: a quote is not closed.*$/,
     );
     assert.equal(found.length, rows.length);
     assert.match(String(await fromCsv('device,time,t\np/a,2026-01-31 08:00,1')), /^2: .*give --zone/);
@@ -172,15 +181,15 @@ describe('CSV files of readings', () => {
     const found = await fromCsv(`device,time,t\n${rows.join('')}`, {}, 1000);
     assert.deepEqual(
       found.map((row) => (typeof row === 'string' ? row.split(':')[0] : row)),
-      ['2', '3', '4', '5', point({ t: 21 })],
+      ['2', '3', '4', point({ t: 21 }), point({ t: 21 })],
     );
   });
 
   it('are refused as a whole if their header or encoding is wrong', async () => {
-    await assert.rejects(fromCsv('device,when,t\n'), /no header with a column time/);
+    await assert.rejects(fromCsv('device,when,t\n'), /no header.*--time-column/);
     await assert.rejects(fromCsv(',t\n,K\n2026-01-31T08:00Z,1\n', { device: 'p/a' }), /no header/);
     await assert.rejects(fromCsv('time,t\n'), /give --device/);
-    await assert.rejects(fromCsv('device,time,t,t\n'), /mean the same/);
+    await assert.rejects(fromCsv('device,time,Device ID\n'), /mean the same/);
     // UTF-8 and Windows-1252 in one file, in both orders, and Windows-1251.
     for (const [second, third] of [
       ['\xc3\xa4', '\xe4'],
@@ -378,8 +387,9 @@ describe('a workbook', () => {
     }
   });
 
-  it('guesses no sheet and no zone, and says if it is damaged', async () => {
-    await assert.rejects(read({}), /give --sheet with one of these sheets: Readings, Devices$/);
+  it('takes the only sheet with readings, guesses no zone, and says if it is damaged', async () => {
+    assert.deepEqual(await read({}), await read({ sheet: 'Readings' }));
+    await assert.rejects(openDeviceFile(path, {}), /give --sheet with one of these sheets: Readings, Devices$/);
     assert.match(String((await read({ sheet: 'Readings' }))[0]), /names no time zone/);
     await writeFile(path, openpyxlFile.subarray(0, 900));
     await assert.rejects(read({}), /is no workbook of the type .xlsx, or is damaged/);
@@ -417,6 +427,35 @@ describe('a workbook', () => {
     }
   });
 
+  it('has cells without addresses, a prefix in its tags, and either spelling of the date system', async () => {
+    for (const [flag, days] of [
+      ['true', 44_591],
+      ['1', 44_591],
+      ['false', 46_053],
+    ] as const) {
+      const cells = [`s="1"><v>${days}</v>`, `s="2"><v>${1 / 3}</v>`, '><v>1.125</v>', '2,5'];
+      await writeSheet([['Date', 'Time', 't', 'u'], cells], ['yyyy-mm-dd', 'hh:mm']);
+      const parts = unzipSync(await readFile(path));
+      const change = (name: string, edit: (xml: string) => string): void => {
+        parts[name] = strToU8(edit(strFromU8(parts[name] ?? assert.fail(name))));
+      };
+      change('xl/worksheets/sheet1.xml', (xml) => xml.replaceAll(/ r="\w+"/g, '').replaceAll(/<\/?/g, '$&x:'));
+      change('xl/workbook.xml', (xml) => xml.replace('<workbookPr', `$& date1904="${flag}"`));
+      await writeFile(path, zipSync(parts));
+      assert.deepEqual(await read({ device: 'p/a', zone: 'UTC' }), [point({ t: 1.125, u: 2.5 })]);
+    }
+  });
+
+  it('may end with many empty rows that have a format', async () => {
+    const options = { sheet: 'Readings', zone: 'UTC' };
+    const expected = await read(options);
+    const [parts, name] = [unzipSync(openpyxlFile), 'xl/worksheets/sheet1.xml'];
+    const empty = Array.from({ length: 20_000 }, (_, at) => `<row r="${1_000_000 + at}" ht="12.8"/>`).join('');
+    const sheet = strFromU8(parts[name] ?? assert.fail(name)).replace('</sheetData>', `${empty}$&`);
+    await writeFile(path, zipSync({ ...parts, [name]: strToU8(sheet) }, { level: 0 }));
+    assert.deepEqual(await read(options), expected);
+  });
+
   it('gives devices with all digits of their ids, or refuses them', async () => {
     const found: string[] = [];
     for await (const row of (await openDeviceFile(path, { sheet: 'Devices', product: 'p' })).rows) {
@@ -432,10 +471,7 @@ describe('a file with semicolons', () => {
   const next = '\np/a;2026-01-31T08:00Z;';
 
   it('does not guess whether a point among whole numbers stands for thousands', async () => {
-    assert.match(
-      String(await fromCsv(`${file}${next}980`)),
-      /^2: x: 1.250 may have a point for thousands.*--decimal-point/,
-    );
+    assert.match(String(await fromCsv(`${file}${next}980`)), /^2: x: 1.250 has two meanings.*--decimal-point/);
     assert.deepEqual(await fromCsv(`${file}${next}980`, { decimalPoint: true }), [
       point({ x: 1.25 }),
       point({ x: 980 }),
@@ -445,12 +481,131 @@ describe('a file with semicolons', () => {
 
   it('reads a column that always has three decimals, with a warning unless another number shows the decimal sign', async () => {
     for (const [y, warning] of [
-      [7, /^1.250 was read with a decimal point/],
+      [7, /^warning: x: 1.250 is read with a decimal point/],
       [0.5, /^$/],
     ] as const) {
-      const opened = await readCsv(cut(Buffer.from(`${file}${y}${next}12.345`) as Uint8Array, 1000), {});
+      const opened = await openCsv(`${file}${y}${next}12.345`);
       assert.deepEqual(await readRows(opened), [point({ x: 1.25, y }), point({ x: 12.345 })]);
-      assert.match(opened.findWarning?.() ?? '', warning);
+      assert.match(opened.notes.find((note) => note.includes('1.250')) ?? '', warning);
+    }
+  });
+});
+
+describe('an export of another system', () => {
+  const local = { device: 'p/a', zone: 'Europe/Berlin' };
+  const timesOf = async (times: readonly string[], options: FileOptions = {}): Promise<unknown[]> => {
+    const rows = await fromCsv(
+      `when,t\n${times.map((time) => `${time},1\n`).join('')}`,
+      { ...local, ...options },
+      4096,
+    );
+    return rows.map((row) => (typeof row === 'string' ? row : (row as HistoryPoint).timeMs));
+  };
+
+  for (const [text, options] of [
+    ['Date/time UTC,t\n2026-01-31 08:00,2'],
+    ['"Date Time, GMT-04:00",t\n1/31/26 04:00:00 AM,2'],
+    ['"Hour\nStart",t\n31 Jan 2026 09:00,2'],
+    ['t, Start, End\n2, 2026-01-31T08:00Z, 2026-01-31T08:30Z'],
+    ['Name,Hall\nFrom,2026-01-01\n\nDATE,START TIME,END TIME,t\n31-01-2026,09:00,09:14,$2.00'],
+    ['Datum;Uhrzeit;t\n31.01.26;09:00;2,000'],
+    ['MESS_DATUM;t\n2026013109;2'],
+    ['t,ts\n2,1769846400'],
+    ['"date","t"\n"1","2026-01-31 09:00:00",2'],
+    ['entity_id,state,last_changed\nt,2,2026-01-31T08:00Z'],
+    ['date,t\n46053.375,2', { dateFormat: 'days1900' }],
+    ['a,b,t\n09:00,2026-01-31,2', { timeColumn: ['a', 'b'] }],
+    ['day,Register,V,V\n2026-01-31 09:00,t,1,2', { rename: { Register: 'property', 'V (2)': 'value' } }],
+  ] satisfies [string, FileOptions?][]) {
+    it(`is read as ${JSON.stringify(text)}`, async () => {
+      assert.deepEqual(await fromCsv(text, { ...local, ...options }), [point({ t: 2 })]);
+    });
+  }
+
+  it('names the flag for what it does not decide, before it gives a row', async () => {
+    for (const [text, flag] of [
+      ['sent,stored,t\n2026-01-31,2026-02-01,1', /--time-column with one of sent, stored$/],
+      ['day,t\n01/02/2026,1\n02/02/2026,1', /2026-02-01 \(dmy\) or 2026-01-02 \(mdy\).*--date-format/],
+      ['day,t\n01/02/2026,1\n13/02/2026,1\n02/13/2026,1', /different orders.*--date-format/],
+      ['day,meter,t\n2026-01-31,a,1\n2026-01-31,b,2', /line 3.*--rename/],
+    ] as const) {
+      await assert.rejects(openCsv(text, local), flag);
+    }
+    assert.deepEqual(await timesOf(['01/02/2026 09:00'], { dateFormat: 'mdy' }), [Date.parse('2026-01-02T08:00Z')]);
+  });
+
+  it('gets the order of day and month from its last row', () =>
+    fc.assert(
+      fc.asyncProperty(
+        fc.array(fc.nat(700)),
+        fc.constantFrom('$3/$2/$1', '$2/$3/$1', '$2-$3-$1'),
+        async (days, form) => {
+          const timesMs = [...days, 0].map((day) => timeMs + day * 86_400_000);
+          assert.deepEqual(
+            await timesOf(timesMs.map((ms) => timeToText(ms).replace(/(\d+)-(\d+)-(\d+)/, form))),
+            timesMs,
+          );
+        },
+      ),
+      fuzzRuns(20),
+    ));
+
+  it('gets the decimal separator from its last row', () =>
+    fc.assert(
+      fc.asyncProperty(
+        fc.array(fc.integer({ min: -1e7, max: 1e7 })),
+        fc.constantFrom('en', 'de', 'fr', 'de-CH'),
+        async (eighths, locale) => {
+          const numbers = [1250, ...eighths.map((one) => one / 8), 0.5];
+          const rows = numbers.map((t) => `${timeMs}\t${t.toLocaleString(locale)}\n`);
+          assert.deepEqual(
+            await fromCsv(`time\tt\n${rows.join('')}`, local),
+            numbers.map((t) => point({ t })),
+          );
+        },
+      ),
+      fuzzRuns(20),
+    ));
+
+  it('keeps both hours of the night in which the clocks go back, in either order of the rows', async () => {
+    for (const stepMs of [900_000, 3_600_000]) {
+      const timesMs = Array.from({ length: 16 }, (_, at) => Date.parse('2026-10-24T23:00Z') + at * stepMs);
+      for (const sorted of [timesMs, timesMs.toReversed()]) {
+        assert.deepEqual(
+          await timesOf(sorted.map((ms) => new Date(ms).toLocaleString('sv', { timeZone: local.zone }))),
+          sorted,
+        );
+      }
+    }
+    assert.match(String(await timesOf(['2026-10-25 02:30'])), /--repeated-hour/);
+    assert.deepEqual(await timesOf(['2026-10-25 02:30'], { repeatedHour: 'second' }), [
+      Date.parse('2026-10-25T01:30Z'),
+    ]);
+  });
+
+  it('says what it has understood, and which rows it skips', async () => {
+    const file = await openCsv('Datum;t\n;kWh\n31.01.2026 09:00;1.200,5\nTotal;1.200,5', local);
+    assert.deepEqual(file.notes, [
+      'times: 31.01.2026 09:00 is 2026-01-31T08:00:00.000Z, day first, zone Europe/Berlin',
+      'numbers: with a decimal comma',
+    ]);
+    assert.deepEqual(await readRows(file), ['2: units', point({ t: 1200.5 }), '4: totals']);
+  });
+
+  it('is read from a pipe, also with gzip', async () => {
+    const text = Buffer.from(`day,t\n${'31/01/2026 09:00,2\n'.repeat(300)}`);
+    for (const bytes of [text, gzipSync(text)]) {
+      let at = 0;
+      const read = async (target: Uint8Array): Promise<object> => {
+        const bytesRead = bytes.copy(target, 0, at, at + 30);
+        at += bytesRead;
+        return { bytesRead };
+      };
+      const pipe = { read, stat: async () => ({ size: 0, isFile: () => false }) } as unknown as FileHandle;
+      assert.deepEqual(
+        await readRows(await openReadingsFile(pipe, local)),
+        Array.from({ length: 300 }, () => point({ t: 2 })),
+      );
     }
   });
 });

@@ -1,0 +1,23 @@
+/** Beyond this many, the values are mostly unique, and new ones are not compared. */
+const wordsMax = 100_000;
+/** A longer string is no name or keyword. */
+const wordLengthMax = 256;
+
+/** Finds the names in a file that differ only in their spelling, because people expect `BOILER` to mean `boiler`. */
+export class Spellings {
+  /** The first spelling of each word. */
+  readonly #first = new Map<string, string>();
+  readonly #seen = new Set<string>();
+
+  /** Returns a warning, once for each further spelling. `what` is the kind of the name, such as `product`. */
+  add(what: string, text: string): string | undefined {
+    if (text.length > wordLengthMax || this.#seen.has(`${what} ${text}`)) return undefined;
+    const word = `${what} ${text.normalize('NFKC').toLowerCase()}`.replace(/[.,;]$/, '');
+    const first = this.#first.get(word);
+    if (this.#seen.size >= (first === undefined ? wordsMax : 2 * wordsMax)) return undefined;
+    this.#seen.add(`${what} ${text}`);
+    if (first === undefined) return void this.#first.set(word, text);
+    const isCase = first.toLowerCase() === text.toLowerCase();
+    return `${text} is another ${what} than ${first}: ${isCase ? 'case' : 'each character'} matters`;
+  }
+}

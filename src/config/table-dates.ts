@@ -1,0 +1,131 @@
+import { ClusterError } from '../core/errors.js';
+
+/** The order of day, month and year. */
+export type DateOrder = 'dmy' | 'mdy' | 'ymd';
+
+/** What a cell can mean, in ISO 8601. A date that needs no order has only `fixed`. */
+type Meanings = Partial<Record<DateOrder | 'fixed', string | undefined>>;
+
+const orders: readonly DateOrder[] = ['dmy', 'mdy', 'ymd'];
+const months = 'january february march april may june july august september october november december'.split(' ');
+const weekday = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? /i;
+/** An interval such as `2026-01-31 08:00 to 2026-01-31 09:00` counts at its start. */
+const intervalEnd = / (?:to|-) \d+[-/.]\d+[-/.]\d.*$/;
+const dateForms = [
+  /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/,
+  /^(?<day>\d\d?)\.?[ /-](?<month>[a-z]{3,9})\.?[ /-](?<year>\d{4}|\d\d)/i,
+  /^(?<month>[a-z]{3,9})\.? (?<day>\d\d?),? (?<year>\d{4})/i,
+];
+const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
+const clockForm =
+  /^(\d\d?)(:\d\d(?::\d\d(?:[.,]\d{1,9})?)?)\s?(?:([ap])\.?m\.?)?\s?((?:[a-z]{1,4})?(?:[+-][\d:]{1,5})?)$/i;
+/** With two digits for the year, a wrong order takes the days for years, and so spreads the dates at least this far. */
+const wrongSpanYears = 10;
+const dateLengthMax = 64;
+
+/** Says whether a cell is a date in any order, with or without a time of day. */
+export function isDateCell(text: string): boolean {
+  return Object.values(toMeanings(text)).some((iso) => iso !== undefined);
+}
+
+/** A time of day such as `1:05 PM` as `13:05`, followed by its offset if it has one. */
+export function findClock(text: string): string | undefined {
+  const [, hour, rest = '', half, zone = ''] = clockForm.exec(text) ?? [];
+  if (hour === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
+  const hours = half === undefined ? hour : String((Number(hour) % 12) + (/p/i.test(half) ? 12 : 0));
+  const offset = zone.replace(/^(?:UTC|GMT)$/i, 'Z').replace(/^(?:UTC|GMT)/i, '');
+  return hours.padStart(2, '0') + rest + offset.replace(/^([+-])(\d(?::\d\d)?)$/, '$10$2');
+}
+
+/** Finds the order of day and month from all dates of a column. Give it each one with `learn` before the first `findIso`. */
+export class DateColumn {
+  /** The orders that fit all dates so far, with their first and last year. */
+  readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
+  readonly #given: DateOrder | undefined;
+  #example: string | undefined;
+
+  constructor(given?: DateOrder) {
+    this.#given = given;
+  }
+
+  /** The orders that the column can have. None if its dates contradict each other. */
+  get orders(): readonly DateOrder[] {
+    if (this.#given !== undefined) return [this.#given];
+    const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
+    return near.length > 0 ? near.map(([order]) => order) : [...this.#fitting.keys()];
+  }
+
+  /** The first date whose meaning depends on the order. */
+  get example(): string | undefined {
+    return this.#example;
+  }
+
+  learn(text: string): void {
+    const meanings = toMeanings(text);
+    const valid = orders.filter((order) => meanings[order] !== undefined);
+    if (valid.length === 0) return;
+    if (findOnly(meanings, valid) === undefined) this.#example ??= text;
+    const possible = hasDots(text) && valid.includes('dmy') ? ['dmy'] : valid;
+    for (const [order, years] of this.#fitting) {
+      const year = Number(meanings[order]?.slice(0, 4));
+      if (!possible.includes(order)) this.#fitting.delete(order);
+      [years.first, years.last] = [Math.min(years.first, year), Math.max(years.last, year)];
+    }
+  }
+
+  /** A date in ISO 8601. Throws `invalid-value` with `remedy` if it can mean several dates. */
+  findIso(text: string, remedy: string): string | undefined {
+    const meanings = toMeanings(text);
+    if (meanings.fixed !== undefined) return meanings.fixed;
+    const fitting = this.orders;
+    const valid = (fitting.length > 0 ? fitting : orders).filter((order) => meanings[order] !== undefined);
+    const iso = findOnly(meanings, valid);
+    if (iso !== undefined || valid.length === 0) return iso;
+    const dates = valid.map((order) => `${meanings[order]?.slice(0, 10)} (${order})`).join(' or ');
+    const why = fitting.length > 0 ? 'no other date decides' : 'the other dates have different orders';
+    throw new ClusterError('invalid-value', `${text} can be ${dates}, and ${why}: ${remedy}`);
+  }
+}
+
+function findOnly(meanings: Meanings, valid: readonly DateOrder[]): string | undefined {
+  const [only, other] = new Set(valid.map((order) => meanings[order]));
+  return other === undefined ? only : undefined;
+}
+
+/** Countries that write dates with dots put the day first. */
+function hasDots(text: string): boolean {
+  return /^\d\d?\./.test(text);
+}
+
+function toMeanings(cell: string): Meanings {
+  const text = cell.length > dateLengthMax ? '' : cell.replace(weekday, '').replace(intervalEnd, '');
+  for (const form of dateForms) {
+    const found = form.exec(text);
+    if (found === null) continue;
+    const { year = '', month = '', day = '' } = found.groups ?? {};
+    return { fixed: joinDate(year, month, day, text.slice(found[0].length)) };
+  }
+  return toOrderedMeanings(text);
+}
+
+function toOrderedMeanings(text: string): Meanings {
+  const [date, first = '', , second = '', last = ''] = yearLast.exec(text) ?? [];
+  // `1.2.10` is a version.
+  if (date === undefined || (text.length < 8 && hasDots(text))) return {};
+  const rest = text.slice(date.length);
+  return {
+    dmy: joinDate(last, second, first, rest),
+    mdy: joinDate(last, first, second, rest),
+    ymd: /^\d\d\D\d\d\D\d\d$/.test(date) ? joinDate(first, second, last, rest) : undefined,
+  };
+}
+
+function joinDate(year: string, month: string, day: string, rest: string): string | undefined {
+  const number = Number(month) || months.findIndex((name) => name.startsWith(month.toLowerCase())) + 1;
+  if (number < 1 || number > 12 || Number(day) < 1 || Number(day) > 31) return undefined;
+  const fullYear = year.padStart(4, Number(year) < 70 ? '20' : '19');
+  const date = `${fullYear}-${String(number).padStart(2, '0')}-${day.padStart(2, '0')}`;
+  if (rest === '') return date;
+  const clock = findClock(/^(?:T|_| - |,?\s+)(.*)$/i.exec(rest)?.[1] ?? '');
+  return clock && `${date}T${clock}`;
+}

@@ -1,0 +1,90 @@
+/** The decimal separator. */
+export type DecimalSign = '.' | ',';
+
+/** What is known about the numbers of a table before it is read. */
+export interface NumberHints {
+  readonly given?: DecimalSign | undefined;
+  /** That of a CSV file. */
+  readonly delimiter?: string | undefined;
+  /** The numeric cells of a workbook. They have a point, and say nothing about the numbers in its text cells. */
+  readonly exact?: ReadonlySet<string> | undefined;
+}
+
+const signs: readonly DecimalSign[] = ['.', ','];
+const forms = {
+  '.': /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([,'’\s])\d{3}(?:\1\d{3})*(?:\.\d+)?)$/i,
+  ',': /^[+-]?(?:(?:\d+(?:,\d*)?|,\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([.'’\s])\d{3}(?:\1\d{3})*(?:,\d+)?)$/i,
+};
+/** Spreadsheets separate cells with semicolons where the comma is the decimal separator. */
+const usualSigns: Readonly<Record<string, DecimalSign>> = { ',': '.', ';': ',' };
+const numberLengthMax = 400;
+/** Further columns go by the whole table. */
+const columnsMax = 100_000;
+
+/** Finds the decimal separator of each column from all its numbers. Give it each one with `learn` before the first `read`. */
+export class TableNumbers {
+  readonly #hints: NumberHints;
+  readonly #ofColumn = new Map<string, Set<DecimalSign>>();
+  readonly #ofTable = new Set<DecimalSign>();
+
+  constructor(hints: NumberHints) {
+    this.#hints = hints;
+  }
+
+  /** True if a number has shown a decimal comma. */
+  get hasComma(): boolean {
+    return this.#ofTable.has(',');
+  }
+
+  /** Returns whether the cell is a number. */
+  learn(column: string, cell: string): boolean {
+    if (this.#isPlain(cell)) return true;
+    const [sign, other] = this.#findSigns(normalize(cell));
+    if (sign === undefined || other !== undefined) return sign !== undefined;
+    this.#ofTable.add(sign);
+    if (this.#ofColumn.get(column)?.add(sign) === undefined && this.#ofColumn.size < columnsMax) {
+      this.#ofColumn.set(column, new Set([sign]));
+    }
+    return true;
+  }
+
+  /** The numbers that a cell can mean, written as `-1234.5`. Of two, the first takes the point for the decimal separator. */
+  read(column: string, cell: string): readonly string[] {
+    if (this.#isPlain(cell)) return [cell];
+    const text = normalize(cell);
+    const possible = this.#findSigns(text);
+    const own = possible.length > 1 ? this.#choose(column, text) : undefined;
+    return (own === undefined ? possible : [own]).map((sign) =>
+      text.replaceAll(/[.,'’\s]/g, (found) => (found === sign ? '.' : '')),
+    );
+  }
+
+  #isPlain(cell: string): boolean {
+    return /^-?\d{1,20}$/.test(cell) || this.#hints.exact?.has(cell) === true;
+  }
+
+  #findSigns(text: string): readonly DecimalSign[] {
+    return signs.filter((sign) => sign === (this.#hints.given ?? sign) && forms[sign].test(text));
+  }
+
+  #choose(column: string, text: string): DecimalSign | undefined {
+    if (!/[.,]/.test(text)) return '.';
+    const usual = usualSigns[this.#hints.delimiter ?? ''];
+    const own = this.#ofColumn.get(column);
+    const [sign, other] = own ?? this.#ofTable;
+    if (sign === undefined) return [usual ?? '.'].find((one) => text.includes(one));
+    if (other !== undefined) return undefined;
+    // Another column may hold versions such as 1.2, so it does not make a number a thousand times larger against the delimiter.
+    return own !== undefined || text.includes(sign) || sign === (usual ?? sign) ? sign : undefined;
+  }
+}
+
+/** Full-width digits, the typographic minus, and `(3)` or `3-` for -3. */
+function normalize(cell: string): string {
+  if (cell.length > numberLengthMax) return '';
+  if (/^-?[\d.,]*$/.test(cell)) return cell;
+  return cell
+    .replaceAll(/[＋-９]/g, (character) => character.normalize('NFKC'))
+    .replaceAll('\u2212', '-')
+    .replace(/^\((.*)\)$|^(.*)-$/, '-$1$2');
+}

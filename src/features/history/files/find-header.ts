@@ -1,0 +1,130 @@
+import type { Options } from 'csv-parse';
+import { parse } from 'csv-parse/sync';
+import { isDateCell } from '../../../config/table-dates.js';
+import type { FileOptions } from './file-options.js';
+import { findClockCell, isTimeCount, isTimeTitle, soundsLikeTime, type TableHead, toKey } from './time-columns.js';
+
+/** The header of a CSV file. */
+export interface Header extends TableHead {
+  readonly delimiter: string;
+  /** The characters and the lines up to its end. */
+  readonly length: number;
+  readonly lines: number;
+}
+
+type Rows = TableHead['sample'];
+
+/** The header and the rows that show what its columns hold are among this many lines. */
+export const headLines = 100;
+const usualDelimiters = [',', ';', '\t', '|'];
+/** A line, which goes on where a short cell in quotes has a line break. */
+const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^\r\n"]+|")*(?:\r\n|\r|\n|$)/g;
+
+/** Finds the header in the beginning of a file. Its delimiter is the one that gives most columns. */
+export function findHeader(head: string, { delimiter: given, timeColumn = [] }: FileOptions): Header | undefined {
+  const lines = (head.match(linePattern) ?? []).slice(0, headLines);
+  const delimiters = given === undefined ? usualDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
+  const tables = delimiters.map((delimiter) => ({
+    delimiter,
+    rows: withIndexTitle(lines.map((line) => split(line, delimiter))),
+  }));
+  const isNamed = (title: string): boolean => timeColumn.some((name) => toKey(name) === toKey(title));
+  for (const find of [byTitle(isNamed), byTitle(isTimeTitle), findAboveDates, findAboveCounts]) {
+    const [best] = tables
+      .map(({ delimiter, rows }) => ({ delimiter, rows, index: find(rows) }))
+      .filter(({ index }) => index >= 0)
+      .toSorted(
+        (one, other) =>
+          one.index - other.index || countFilled(other.rows[other.index]) - countFilled(one.rows[one.index]),
+      );
+    if (best === undefined) continue;
+    const { delimiter, rows, index } = best;
+    const above = lines.slice(0, index + 1).join('');
+    const titles = (rows[index] ?? []).map((title) => title.replaceAll(/ ?[\r\n]+ ?/g, ' '));
+    return { delimiter, titles, sample: rows.slice(index + 1), length: above.length, lines: countLineEnds(above) };
+  }
+  return undefined;
+}
+
+/** How the parser reads a file with this delimiter. */
+export function toSettings(delimiter: string): Options {
+  return {
+    delimiter,
+    record_delimiter: ['\r\n', '\n', '\r'],
+    ltrim: delimiter.trim() !== '',
+    relax_column_count: true,
+    relax_quotes: true,
+  };
+}
+
+/** Counts those of all three kinds. */
+export function countLineEnds(text: string): number {
+  return text.match(/\r\n|\r|\n/g)?.length ?? 0;
+}
+
+function split(line: string, delimiter: string): readonly string[] {
+  if (line.startsWith('# ') || !line.includes(delimiter)) return [];
+  const [cells = []] = parse(line, { ...toSettings(delimiter), skip_records_with_error: true });
+  return cells.map((cell) => (cell.startsWith("'") ? cell : cell.trim()));
+}
+
+/** R writes the numbers of its rows without a cell in the header, so each title stands one column too far to the left. */
+function withIndexTitle(rows: Rows): Rows {
+  const [titles = [], [index = '', ...cells] = []] = rows;
+  const hasTime = titles.some((title, at) => soundsLikeTime(title) && isDateCell(cells[at] ?? ''));
+  return hasTime && cells.length === titles.length && /^\d{1,8}$/.test(index) ? rows.with(0, ['', ...titles]) : rows;
+}
+
+function byTitle(isTime: (title: string) => boolean): (rows: Rows) => number {
+  return (rows) => rows.findIndex((cells) => cells.some(isTime) && canBeHeader(cells));
+}
+
+/** A line such as `Time,12:00` is a detail of the export. */
+function canBeHeader(cells: readonly string[]): boolean {
+  return cells.length > 1 && !cells.some((cell) => isDateCell(cell) || findClockCell(cell) !== undefined);
+}
+
+/** The details of an export can have dates too, so the table begins with the first row that looks like most rows with a date. */
+function findAboveDates(rows: Rows): number {
+  const places = rows.map((cells) => cells.findIndex(isDateCell));
+  const dated = rows.filter((_, index) => places[index] !== -1);
+  const usual = dated[Math.floor(dated.length / 2)] ?? [];
+  const place = usual.findIndex(isDateCell);
+  const width = Math.min(
+    ...dated
+      .slice(Math.floor(dated.length / 2))
+      .filter((cells) => isDateCell(cells[place] ?? ''))
+      .map(countFilled),
+  );
+  let block: number[] = [];
+  for (const [index, cells] of rows.entries()) {
+    if (place >= 0 && places[index] === place && block.length > 0) return chooseHeader(rows, block, place);
+    // pandas gives its index no title.
+    const titled = countFilled(cells) + Number(cells[0] === '');
+    const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[place] ?? '');
+    if (!canBeHeader(cells) || hasValues || titled < Math.max(2, width)) continue;
+    block = block.at(-1) === index - 1 ? [...block, index] : [index];
+  }
+  return -1;
+}
+
+/** Names of groups may stand above the titles, and units below them. */
+function chooseHeader(rows: Rows, block: readonly number[], place: number): number {
+  const timed = block.find((index) => soundsLikeTime(rows[index]?.[place] ?? ''));
+  const most = Math.max(...block.map((index) => countFilled(rows[index])));
+  const [fullest = -1, other] = block.filter((index) => countFilled(rows[index]) === most);
+  return timed ?? (other === undefined ? fullest : -1);
+}
+
+/** A number since 1970 looks like the reading of a meter, so its title must say that it is a time. */
+function findAboveCounts(rows: Rows): number {
+  return rows.findIndex(
+    (cells, index) =>
+      canBeHeader(cells) &&
+      cells.some((title, at) => soundsLikeTime(title) && isTimeCount(rows[index + 1]?.[at] ?? '')),
+  );
+}
+
+function countFilled(cells: readonly string[] = []): number {
+  return cells.filter((cell) => cell !== '').length;
+}

@@ -1,0 +1,106 @@
+import { hashText } from '../../../core/hash.js';
+import { invalid } from './file-columns.js';
+import { cellToText } from './read-cells.js';
+import { type RepeatedHour, RepeatedHours } from './repeated-hours.js';
+import type { FileOptions } from './file-options.js';
+import { type FileRow, type ReadingsFile, RowReader, type TableLayout, type TableRow } from './row-reader.js';
+import { isTimeTitle } from './time-columns.js';
+
+/** A file is surveyed, perhaps more than once, and then read for the last time. */
+export type Pass = 'survey' | 'last';
+
+/** A row, or why the rest of the file is lost. */
+export type TableItem = TableRow | { readonly line: number; readonly fault: string };
+
+/** The cells of a file in any format. */
+export interface Table extends TableLayout {
+  /** Gives the rows in batches, from the first one on. */
+  read(pass: Pass): AsyncIterable<readonly TableItem[]>;
+}
+
+/** This many rows are compared with each other. */
+const comparedMax = 200_000;
+
+/** Reads a table once to see what its cells mean. Rejects with `invalid-value` or `invalid-options`. */
+export async function openTable(table: Table, options: FileOptions): Promise<ReadingsFile> {
+  const reader = new RowReader(table, options);
+  const visit = async (take: (row: TableRow) => void): Promise<void> => {
+    for await (const items of table.read('survey')) {
+      for (const item of items) if ('cells' in item) take(item);
+      options.onSurvey?.(items.at(-1)?.line ?? 0);
+    }
+  };
+  let order = new RowOrder(reader);
+  await visit((row) => {
+    reader.learn(row);
+    if (!reader.times.dependsOnFile) order.add(row);
+  });
+  if (reader.times.dependsOnFile) {
+    reader.times.checkOrder();
+    order = new RowOrder(reader);
+    await visit((row) => order.add(row));
+  }
+  const isTitled = table.columns.some(({ role, title }) => role === 'time' && isTimeTitle(title));
+  if (!isTitled && (options.timeColumn ?? []).length === 0) order.checkRepeats();
+  const hours = order.hours.resolve(options.repeatedHour);
+  const repeated =
+    hours.size === 0 ? [] : [`${hours.size} rows are in an hour that the clocks repeat, and go by their order`];
+  const notes = [...order.describe(), ...repeated, ...reader.values.describe()];
+  return { columns: table.columns, notes, rows: readRows(table, reader, hours) };
+}
+
+async function* readRows(
+  table: Table,
+  reader: RowReader,
+  hours: ReadonlyMap<number, RepeatedHour>,
+): AsyncGenerator<readonly FileRow[]> {
+  for await (const items of table.read('last')) {
+    yield items.map((item) => ('cells' in item ? reader.read(item, hours.get(item.line)) : item));
+  }
+}
+
+/** Compares the times of the rows of each series. */
+class RowOrder {
+  readonly hours = new RepeatedHours();
+  readonly #reader: RowReader;
+  /** The hash of the last row of each series and time. */
+  readonly #hashes = new Map<string, number>();
+  #first: TableRow | undefined;
+  #repeats = 0;
+  #repeatLine: number | undefined;
+
+  constructor(reader: RowReader) {
+    this.#reader = reader;
+  }
+
+  add(row: TableRow): void {
+    const { line, cells } = row;
+    const found = this.#reader.locate(cells);
+    if (found === undefined) return;
+    const { series, timesMs, clockMs } = found;
+    if (clockMs !== undefined) this.hours.add(series, { line, clockMs }, timesMs.length > 1);
+    if (timesMs.length > 1 || this.#hashes.size + this.#repeats >= comparedMax) return;
+    this.#first ??= row;
+    const [key, hash] = [`${timesMs[0]} ${series}`, hashText(cells.map(cellToText).join())];
+    if ((this.#hashes.get(key) ?? hash) !== hash) {
+      this.#repeats += 1;
+      this.#repeatLine ??= line;
+    }
+    this.#hashes.set(key, hash);
+  }
+
+  /** Throws `invalid-value` if so many rows share their time that the column which tells them apart was missed. */
+  checkRepeats(): void {
+    if (this.#repeats === 0 || 2 * this.#repeats < this.#hashes.size) return;
+    throw invalid(
+      `many rows have the time of an earlier one, such as line ${this.#repeatLine}: for the column that tells them apart, give ` +
+        '--rename TITLE=device or TITLE=property, or give --time-column for the date and again for the time of day',
+    );
+  }
+
+  *describe(): Generator<string> {
+    if (this.#first !== undefined) yield `times: ${this.#reader.times.describe(this.#first.cells)}`;
+    if (this.#repeats === 0) return;
+    yield `warning: at least ${this.#repeats} rows have the device and time of an earlier one, such as line ${this.#repeatLine}; the later value counts, unless you tell them apart with --rename TITLE=device or TITLE=property`;
+  }
+}

@@ -1,0 +1,165 @@
+import { DateColumn, findClock } from '../../../config/table-dates.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { timeToText } from '../../../core/date-text.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import { findTimesInZone, type Offsets } from '../../../core/time/zone-offsets.js';
+import { findDateMs, findWrittenTime, openZone } from '../query/time-text.js';
+import { type FileColumn, invalid } from './file-columns.js';
+import { cellToText } from './read-cells.js';
+import type { FileOptions } from './file-options.js';
+import { findClockCell, midnight } from './time-columns.js';
+
+/** The time of a row. */
+export interface RowTime {
+  /** Two in the hour that the clocks repeat. */
+  readonly timesMs: readonly number[];
+  /** Only for a local time. */
+  readonly clockMs?: number;
+}
+
+const dayMs = 86_400_000;
+/** The number that each date system of spreadsheets has for 1970-01-01. */
+const epochDays = { days1900: 25_569, days1904: 24_107 };
+const orderTexts = { dmy: 'day first', mdy: 'month first', ymd: 'year first' };
+const orderRemedy = 'give --date-format with the right order';
+/** Such as `202601310800`. */
+const compactDate = /^(20[0-6]\d)(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])(?:([01]\d|2[0-4])([0-5]\d)?([0-5]\d)?)?$/;
+const epochCount = /^\d{9,19}(?:[.,]\d+)?$/;
+/** As in `Date/time UTC` or `Date Time, GMT-04:00`, but not in `Time (GMT/BST)`. */
+const titleZone = /(?:^|[\s_,([])((?:UTC|GMT) ?(?:[+-][\d:]{1,5})?)(?:[)\]]|[ _](?:date|time)\w*)?$/i;
+/** The days of a century. */
+const knownDaysMax = 36_500;
+
+/** Reads the times of the rows of one file. Give it each row with `learn` first. */
+export class TimeReader {
+  readonly #options: FileOptions;
+  readonly #place: number;
+  readonly #clockPlace: number;
+  readonly #isMs: boolean;
+  readonly #dates: DateColumn;
+  readonly #epochDay: number | undefined;
+  readonly #zone: { readonly name: string; readonly offsetAt: Offsets } | undefined;
+  /** Whether a count cannot be a date without separators, so that no other one is. */
+  #hasEpoch: boolean;
+  #hasYearFirst = false;
+
+  /** Throws `invalid-options` for an unknown zone. */
+  constructor(columns: readonly FileColumn[], options: FileOptions) {
+    const { dateFormat: format, zone } = options;
+    const countsDays = format === 'days1900' || format === 'days1904';
+    const named = zone === undefined ? undefined : { name: zone, offsetAt: cacheByDay(openZone(zone)) };
+    this.#options = options;
+    this.#place = columns.findIndex(({ role }) => role === 'time');
+    this.#clockPlace = columns.findIndex(({ role }) => role === 'time of day');
+    this.#isMs = /ms$/i.test(columns[this.#place]?.title ?? '');
+    this.#hasEpoch = this.#isMs;
+    this.#dates = new DateColumn(countsDays ? undefined : format);
+    this.#epochDay = countsDays ? epochDays[format] : undefined;
+    this.#zone = findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]) ?? named;
+  }
+
+  /** True if rows have changed the meaning of other rows. */
+  get dependsOnFile(): boolean {
+    return this.#options.dateFormat === undefined && this.#dates.example !== undefined;
+  }
+
+  learn(cells: readonly unknown[]): void {
+    const text = cellToText(cells[this.#place]).trim();
+    if (epochCount.test(text)) this.#hasEpoch ||= !compactDate.test(text);
+    else if (/^\d{4}\D/.test(text)) this.#hasYearFirst = true;
+    else this.#dates.learn(text);
+  }
+
+  /** Throws `invalid-value` if the order of day and month is open. Among times that need no order, such a date is only a bad row. */
+  checkOrder(): void {
+    if (!this.#hasYearFirst && !this.#hasEpoch) this.#dates.findIso(this.#dates.example ?? '', orderRemedy);
+  }
+
+  /** The time of a row as the file has it. */
+  toText(cells: readonly unknown[]): string {
+    const date = cellToText(cells[this.#place]).trim();
+    if (this.#clockPlace < 0 || date === '') return date;
+    const clock = cellToText(cells[this.#clockPlace]).trim();
+    return `${date.replace(midnight, '')} ${findClockCell(clock) ?? clock}`;
+  }
+
+  /** Throws `invalid-value`. */
+  read(cells: readonly unknown[]): RowTime {
+    const dateMs = findDateMs(cells[this.#place]);
+    if (dateMs !== undefined) return { timesMs: [dateMs] };
+    const text = this.toText(cells);
+    if (text === '') throw invalid('the time is empty');
+    if (epochCount.test(text) && (this.#hasEpoch || !compactDate.test(text))) {
+      return { timesMs: [epochToMs(text, this.#isMs)] };
+    }
+    const dated = text.replace(/^\d{5,}(?:[.,]\d+)?(?= |$)/, (number) => this.#numberToDate(number));
+    const written = findWrittenTime(this.#dates.findIso(dated, orderRemedy) ?? '');
+    if (written === undefined) {
+      throw invalid(`write the time as 2026-01-31T08:00:00Z, not as ${describeGiven(text)}`);
+    }
+    const { clockMs, offsetMs } = written;
+    if (offsetMs !== undefined) return { timesMs: [clockMs - offsetMs] };
+    if (this.#zone === undefined)
+      throw invalid(`${text} names no time zone: give --zone, such as UTC or Europe/Berlin`);
+    const timesMs = findTimesInZone(clockMs, this.#zone.offsetAt);
+    if (timesMs.length > 0) return { timesMs, clockMs };
+    throw invalid(
+      `the clocks skip ${text} in this zone: for a clock without summer time, give a --zone such as Etc/GMT-1`,
+    );
+  }
+
+  /** Says how the time of this row, which must have one, is read. */
+  describe(cells: readonly unknown[]): string {
+    const {
+      timesMs: [timeMs = 0],
+      clockMs,
+    } = this.read(cells);
+    const [order, other] = this.#dates.orders;
+    const parts = [
+      `${this.toText(cells) || 'the first'} is ${timeToText(timeMs)}`,
+      other === undefined ? order && orderTexts[order] : undefined,
+      clockMs === undefined ? undefined : `zone ${this.#zone?.name}`,
+    ];
+    return parts.filter((part) => part !== undefined).join(', ');
+  }
+
+  #numberToDate(number: string): string {
+    const [, year, month, day, hour, minute = '00', second = '00'] = compactDate.exec(number) ?? [];
+    if (year !== undefined) return `${year}-${month}-${day}${hour === undefined ? '' : `T${hour}:${minute}:${second}`}`;
+    if (/^\d{6}/.test(number)) return number;
+    if (this.#epochDay === undefined) {
+      throw invalid(
+        `if ${number} counts days as in a spreadsheet, give --date-format days1900, or days1904 for that system`,
+      );
+    }
+    const seconds = Math.round((Number(number.replace(',', '.')) - this.#epochDay) * 86_400);
+    return timeToText(1000 * seconds)
+      .slice(0, -1)
+      .replace(midnight, '');
+  }
+}
+
+function findTitleZone(column: FileColumn | undefined): { name: string; offsetAt: Offsets } | undefined {
+  const zone = titleZone.exec(column?.title ?? '')?.[1]?.replace(' ', '') ?? '';
+  const offsetMs = findWrittenTime(`2000-01-01T${findClock(`00:00${zone}`)}`)?.offsetMs;
+  return offsetMs === undefined ? undefined : { name: `${zone} as the title says`, offsetAt: () => offsetMs };
+}
+
+/** Asking the runtime for an offset takes longer than the rest of a row. */
+function cacheByDay(offsetAt: Offsets): Offsets {
+  const known = new BoundedMap<number, readonly [startMs: number, endMs: number]>(knownDaysMax);
+  return (timeMs) => {
+    const day = Math.floor(timeMs / dayMs);
+    let offsets = known.get(day);
+    if (offsets === undefined) known.set(day, (offsets = [offsetAt(day * dayMs), offsetAt((day + 1) * dayMs)]));
+    return offsets[0] === offsets[1] ? offsets[0] : offsetAt(timeMs);
+  };
+}
+
+/** The number of digits tells seconds from their parts, for all times from 1973 on. */
+function epochToMs(text: string, isMs: boolean): number {
+  const [whole = '', part = ''] = text.split(/[.,]/);
+  if (isMs) return Number(whole);
+  if (whole.length <= 11) return Number(whole + part.padEnd(3, '0').slice(0, 3));
+  return Number(whole.slice(0, whole.length - 3 * Math.floor((whole.length - 12) / 3)));
+}
