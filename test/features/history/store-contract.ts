@@ -147,7 +147,11 @@ class Pair {
             ...range,
             aggregates: [name],
           });
-          assert.deepEqual(notes, []);
+          // A drawn meter can stay at a wrong reading, which then counts as a new meter.
+          assert.deepEqual(
+            notes.filter((note) => !note.startsWith('a counter fell')),
+            [],
+          );
           for (const [device, samples] of meters) {
             const actual = Number(series.find(({ group }) => group === device)?.values[name]?.[0] ?? 0);
             const expected = calculateRange(samples, fromMs, toMs)[name];

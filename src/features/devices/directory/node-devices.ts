@@ -320,8 +320,9 @@ export class NodeDevices implements Devices {
     change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,
   ): Promise<void> {
     const values = await change((await this.#activity(name)).values);
-    if (values.length > 0)
+    if (values.length > 0) {
       await this.#owner.call(name, 'tell', [{ name, claim: undefined, activity: { values, log: [] } }]);
+    }
   }
 
   async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {

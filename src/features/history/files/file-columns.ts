@@ -90,8 +90,9 @@ function renameTitles(titles: readonly string[], rename: Readonly<Record<string,
   });
   const names = new Map(Object.entries(rename));
   const unknown = [...names.keys()].find((title) => !unique.includes(title));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw invalid(`--rename: there is no column ${unknown} among ${unique.slice(0, 20).join(', ')}`);
+  }
   return unique.map((title) => names.get(title) ?? title);
 }
 

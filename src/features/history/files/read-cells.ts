@@ -71,13 +71,14 @@ export class ValueReader {
     const tallies = [...this.#tallies];
     yield* tallies.flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped)).slice(0, namedMax);
     const texts = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
-    if (texts.length > 0)
+    if (texts.length > 0) {
       yield `stored as text: ${texts.slice(0, namedMax).join(', ')}${texts.length > namedMax ? ', …' : ''}`;
+    }
   }
 
   #describeGrouped(path: string, text: string): readonly string[] {
     const [plain = text, other] = this.#numbers.read(path, text);
-    if (other === undefined) return plain === text ? [] : [`${path}: ${text} is ${plain}`];
+    if (other === undefined) return plain === text ? [] : [`${path}: ${text} is ${Number(plain)}`];
     if (!this.#assumesPoint(path, text)) return [];
     return [
       `warning: ${path}: ${text} is read with a decimal point; give --decimal-comma if it is ${other}, or else --decimal-point`,

@@ -99,8 +99,9 @@ export class TimeReader {
     }
     const { clockMs, offsetMs } = written;
     if (offsetMs !== undefined) return { timesMs: [clockMs - offsetMs] };
-    if (this.#zone === undefined)
+    if (this.#zone === undefined) {
       throw invalid(`${text} names no time zone: give --zone, such as UTC or Europe/Berlin`);
+    }
     const timesMs = findTimesInZone(clockMs, this.#zone.offsetAt);
     if (timesMs.length > 0) return { timesMs, clockMs };
     throw invalid(
