@@ -143,8 +143,8 @@ export {
 export { createConsole, type NodeConsole } from './console/create-console.js';
 export type { ConsoleOptions } from './console/console-options.js';
 export type { AuditEntry } from './host/audit-store.js';
-export type { ConsoleUser } from './console/access/caller.js';
-export type { ConsoleAccount, ConsoleLogin } from './console/access/logins.js';
+export type { ConsoleUser } from './node/logins/caller.js';
+export type { ConsoleAccount, ConsoleLogin } from './node/logins/logins.js';
 export type { ConsoleAuthenticate } from './console/access/request-guard.js';
 export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.js';
 export type {

@@ -13,7 +13,7 @@ import {
 } from '../../src/config/field.js';
 import { descriptionOf, usualOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
-import { tokenRights } from '../../src/console/access/stored-token.js';
+import { tokenRights } from '../../src/node/logins/stored-token.js';
 import { bridgeEnds } from '../../src/features/bridges/bridge-ends.js';
 import { bridgeFieldsOf } from '../../src/features/bridges/options.js';
 import { tenantKinds } from '../../src/state/resources/tenant-documents.js';

@@ -24,7 +24,7 @@ const subjectsOfServerTests: readonly (readonly [test: RegExp, paths: readonly s
   [/databases|sql|registry-/, ['src/io/sql/']],
   [/bridge-http|bridge-databases|history-/, ['src/io/http-client/']],
   [/browser-client/, ['src/clients/browser/', 'src/console/clients/']],
-  [/console|http-sessions/, ['src/console/', 'web/', 'scripts/forms/']],
+  [/console|http-sessions/, ['src/console/', 'src/node/logins/', 'web/', 'scripts/forms/']],
   [/deployment/, ['deploy/', 'src/cli/', 'src/cluster/membership/', 'src/io/transport/']],
   [/device/, ['src/features/devices/']],
   [/edge-and-hub/, ['src/features/edge/', 'examples/edge']],

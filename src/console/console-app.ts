@@ -17,7 +17,7 @@ import { Live, toMessage } from '../host/operations/live.js';
 import type { Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
 import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.js';
-import { Caller } from './access/caller.js';
+import { Caller } from '../node/logins/caller.js';
 import { answerPreflight, findCorsOrigin } from './access/cors.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';

@@ -3,7 +3,7 @@ import type { Given, Resolved } from '../config/field.js';
 import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.js';
 import { serverTls } from '../io/tls/tls-fields.js';
 import type { FixedAccess } from '../cluster/access/api.js';
-import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
+import type { ConsoleAccount, ConsoleLogin } from '../node/logins/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
 import { oidcFields } from './access/oidc-options.js';
 import { proxiesField } from '../io/transport/proxies-field.js';

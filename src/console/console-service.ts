@@ -1,6 +1,6 @@
-import { SessionTable } from './access/session-table.js';
+import type { SessionTable } from '../node/logins/session-table.js';
 import { ClusterSample } from './cluster-sample.js';
-import { sessionsContract } from './access/session-cookies.js';
+import { sessionsOf } from '../node/logins/node-logins.js';
 import { SchemaRounds } from './clients/schema-rounds.js';
 import { FleetRecord } from './fleet/fleet-record.js';
 import { hostOf } from '../host/host-of.js';
@@ -22,15 +22,11 @@ export function serveConsole(node: ClusterNode): ConsoleState {
 function createState(node: ClusterNode): ConsoleState {
   const { clock } = node.parts;
   const state = {
-    sessions: new SessionTable(clock),
+    sessions: sessionsOf(node),
     sample: new ClusterSample(node, clock),
     fleet: new FleetRecord(node),
     schemas: new SchemaRounds(node, clock),
   };
-  node.rpc.register(sessionsContract, {
-    findSession: (token) => [state.sessions.find(token) ?? []].flat(),
-    endSession: (token) => state.sessions.end(token),
-  });
   node.members$.subscribe((event) => {
     if (event.kind === 'left' || event.kind === 'failed') state.sample.noteGone(event.member);
   });

@@ -9,7 +9,7 @@ import { finishSoon } from '../io/codec/codec-queue.js';
 import { type JsonEnds, writeAnswerJson } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
-import type { Caller } from './access/caller.js';
+import type { Caller } from '../node/logins/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
 import { WrittenValue } from './written-value.js';
 

@@ -1,7 +1,7 @@
 import type { Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
-import type { ApiTokens } from './access/api-tokens.js';
-import type { Caller } from './access/caller.js';
+import type { ApiTokens } from '../node/logins/api-tokens.js';
+import type { Caller } from '../node/logins/caller.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { ConsoleNode } from './console-node.js';

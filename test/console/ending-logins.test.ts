@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { Access } from '../../src/cluster/access/api.js';
-import { Caller } from '../../src/console/access/caller.js';
+import { Caller } from '../../src/node/logins/caller.js';
 import { RequestGuard, type GuardParts } from '../../src/console/access/request-guard.js';
 import { SessionCookies } from '../../src/console/access/session-cookies.js';
-import type { Logins, SessionUser } from '../../src/console/access/logins.js';
+import type { Logins, SessionUser } from '../../src/node/logins/logins.js';
 import { serveConsole } from '../../src/console/console-service.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';

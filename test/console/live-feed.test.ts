@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Access } from '../../src/cluster/access/api.js';
-import { Caller } from '../../src/console/access/caller.js';
+import { Caller } from '../../src/node/logins/caller.js';
 import type { ClusterSample } from '../../src/console/cluster-sample.js';
 import { LiveFeed } from '../../src/console/live-feed.js';
 import { CancelSource } from '../../src/core/cancel.js';

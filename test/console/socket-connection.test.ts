@@ -1,7 +1,7 @@
 import { deepEqual, equal, fail, ok, throws } from 'node:assert/strict';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
-import { Caller } from '../../src/console/access/caller.js';
+import { Caller } from '../../src/node/logins/caller.js';
 import { LongMessages } from '../../src/console/clients/long-messages.js';
 import { SocketConnection } from '../../src/console/clients/socket-connection.js';
 import { SocketFrame } from '../../src/console/clients/socket-frame.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { TokenList } from '../../src/console/access/token-list.js';
+import { TokenList } from '../../src/node/logins/token-list.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';

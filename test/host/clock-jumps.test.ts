@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { TokenList } from '../../src/console/access/token-list.js';
+import { TokenList } from '../../src/node/logins/token-list.js';
 import { must } from '../../src/core/assert.js';
 import { DenyList } from '../../src/features/broker/access/deny-list.js';
 import { SharedDenyList } from '../../src/features/broker/shared-deny-list.js';

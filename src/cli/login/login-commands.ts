@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs';
 import { duration, fields, having, list } from '../../config/kinds.js';
-import type { TokenInfo } from '../../console/access/api-tokens.js';
+import type { TokenInfo } from '../../node/logins/api-tokens.js';
 import { timeToText } from '../../core/date-text.js';
 import { readField } from '../../core/errors.js';
 import { textToBytes } from '../../core/text.js';

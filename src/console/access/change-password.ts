@@ -1,7 +1,7 @@
 import { isPasswordHash } from '../../cluster/access/passwords.js';
 import { ClusterError } from '../../core/errors.js';
-import { requireWholeLogin } from './api-tokens.js';
-import type { Caller } from './caller.js';
+import { requireWholeLogin } from '../../node/logins/api-tokens.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { RequestGuard } from './request-guard.js';
 
 /** What a change of a password needs. */

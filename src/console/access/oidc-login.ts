@@ -4,8 +4,8 @@ import { majorityMs, readMachineMs } from '../../core/time/cautious-time.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { Secrets } from '../../core/secrets.js';
 import { textToBytes } from '../../core/text.js';
-import { Caller, type LoginFacts } from './caller.js';
-import type { SessionUser } from './logins.js';
+import { Caller, type LoginFacts } from '../../node/logins/caller.js';
+import type { SessionUser } from '../../node/logins/logins.js';
 import type { OidcSettings } from './oidc-options.js';
 import type { Claims, OidcProvider } from './oidc-provider.js';
 

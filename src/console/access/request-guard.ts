@@ -3,19 +3,17 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Unlisten } from '../../core/listeners.js';
-import { Alarm } from '../../core/time/alarm.js';
 import { every } from '../../core/time/every.js';
 import { within } from '../../core/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import type { AuditLog } from '../../host/audit-log.js';
-import { type ApiTokens, isApiToken } from './api-tokens.js';
+import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.js';
 import type { Logger } from '../../core/logger.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
 import { findCorsOrigin } from './cors.js';
-import { Caller, type ConsoleUser, mayUseConsole } from './caller.js';
-import { isUser, type KnownUser, type Logins } from './logins.js';
+import { Caller, type ConsoleUser, mayUseConsole } from '../../node/logins/caller.js';
+import { isUser, type KnownUser, type Logins } from '../../node/logins/logins.js';
 import type { OidcLogin } from './oidc-login.js';
 import type { SessionCookies } from './session-cookies.js';
 import type { GuessLimit } from '../../cluster/access/guess-limit.js';
@@ -109,8 +107,7 @@ export class RequestGuard {
   follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
     const { clock, cookies, recheckMs } = this.#parts;
     const source = this.#origins.get(caller)?.source;
-    const ends = [caller.onRevoked(() => void check())];
-    if (caller.endMs !== undefined) ends.push(atWallTime(clock, caller.endMs, () => void check()));
+    const ends = [caller.onRevoked(() => void check()), caller.onExpired(clock, () => void check())];
     if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
     if (source === 'hook') {
       // A hook cannot announce a change. A slow one is not asked again before it has answered.
@@ -206,14 +203,6 @@ export class RequestGuard {
     const late = (): Error => new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`);
     return within(this.#parts.clock, hookMs, guarded, late);
   }
-}
-
-/** Timers follow another clock, and a check that comes a moment early would find the login valid. */
-function atWallTime(clock: Clock, atMs: number, run: () => void): Unlisten {
-  const wait = (): void => alarm.set(clock.now() + atMs - majorityMs(clock));
-  const alarm = new Alarm(clock, () => (majorityMs(clock) >= atMs ? run() : wait()));
-  wait();
-  return () => alarm.stop();
 }
 
 function askForLogin(request: ConsoleRequest): PlainAnswer {

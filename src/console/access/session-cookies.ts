@@ -7,26 +7,17 @@ import type { Secrets } from '../../core/secrets.js';
 import { copyText } from '../../core/text.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
 import { within } from '../../core/time/waiting.js';
-import { call, defineService } from '../../cluster/rpc/contract.js';
 import { ask, askEach, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
-import type { TokenNotifier } from './api-tokens.js';
-import type { Caller, ConsoleUser } from './caller.js';
-import type { Logins, SessionUser } from './logins.js';
+import { sessionsContract } from '../../node/logins/node-logins.js';
+import type { Caller, ConsoleUser } from '../../node/logins/caller.js';
+import type { Logins, SessionUser } from '../../node/logins/logins.js';
 import type { OidcLogin } from './oidc-login.js';
-import { PendingEnds } from './pending-ends.js';
-import { sessionMs, type SessionTable } from './session-table.js';
+import { PendingEnds } from '../../node/logins/pending-ends.js';
+import { sessionMs, type SessionTable } from '../../node/logins/session-table.js';
 
-/** The service by which consoles share sessions. */
-export const sessionsContract = defineService('scalebus.console', {
-  version: '1.0.0',
-  methods: {
-    findSession: call<string, readonly SessionUser[]>({ idempotent: true }),
-    endSession: call<string>({ idempotent: true }),
-  },
-});
 const { findSession, endSession } = wiresOf(sessionsContract);
 
 /** After this time a logout tells the other nodes without an answer from the node of the session. */
@@ -156,18 +147,6 @@ export class SessionCookies {
     if (home === node.name) return sessions.find(token);
     return (await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 }))[0];
   }
-}
-
-/** The end of an API token travels like that of a session, under a name that no cookie can have. Earlier releases ignore it. */
-export function createTokenNotifier({ rpc }: ConsoleNode, sessions: SessionTable): TokenNotifier {
-  const prefix = 'token ';
-  return {
-    tellEnd: (id) => askEach(rpc, endSession, prefix + id, { timeoutMs: 1000 }),
-    onEnd: (handle) =>
-      sessions.listen((name) => {
-        if (name.startsWith(prefix)) handle(name.slice(prefix.length));
-      }),
-  };
 }
 
 interface Cookie {

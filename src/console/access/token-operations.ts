@@ -2,7 +2,7 @@ import { duration, fields, secret, text } from '../../config/kinds.js';
 import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import type { OwnRequest } from '../own-request.js';
-import { tokenRights } from './stored-token.js';
+import { tokenRights } from '../../node/logins/stored-token.js';
 
 const dayMs = 86_400_000;
 

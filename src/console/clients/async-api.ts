@@ -1,5 +1,5 @@
 import { packageVersion } from '../../core/version.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { ask, follow } from '../../host/operations/ask-nodes.js';
 import { needsKey, type Operation } from '../../host/operations/operation.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';
 import { toTenantNode } from '../tenant-node.js';
 import type { AllowedCall, ServiceCall } from './service-calls.js';

@@ -2,7 +2,7 @@ import { base64ToBytes } from '../../core/base64.js';
 import type { CancelToken } from '../../core/cancel.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';
 
 /** A call of a client without Node. */

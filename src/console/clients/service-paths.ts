@@ -1,5 +1,5 @@
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import type { ConsoleNode } from '../console-node.js';
 import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';

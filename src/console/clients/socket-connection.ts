@@ -8,7 +8,7 @@ import { toJson } from '../../core/plain-json.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
 import { finishNow, type Sliced } from '../../core/time/slices.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import type { RequestGuard } from '../access/request-guard.js';
 import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';

@@ -8,7 +8,7 @@ import { normalizeTopic } from '../../core/topic.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../node/logins/caller.js';
 import { errorToBody } from '../../host/operations/live.js';
 import { type LongValues, noCapacity, toEventEnds } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';

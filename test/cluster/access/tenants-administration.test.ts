@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Caller } from '../../../src/console/access/caller.js';
+import { Caller } from '../../../src/node/logins/caller.js';
 import { operations as ownOperations } from '../../../src/console/operations.js';
 import { toTenantDeps } from '../../../src/features/rules/cluster/tenant-rules.js';
 import type { HttpRequest, RuleServices } from '../../../src/features/rules/api/rule-services.js';

@@ -17,7 +17,7 @@ import { oidcWays } from './oidc-ways.js';
 import { rsocketWay } from './rsocket-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
-import { Caller } from '../../../src/console/access/caller.js';
+import { Caller } from '../../../src/node/logins/caller.js';
 import { sessionAnswers } from '../../../src/console/access/session-answers.js';
 import { readField } from '../../../src/core/errors.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/clients/browser/connect.js';
-import { Caller } from '../../../src/console/access/caller.js';
+import { Caller } from '../../../src/node/logins/caller.js';
 import type { ClusterNode, ConsoleOptions } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Client, Consoles, key } from './console-fixture.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { TokenInfo } from '../../../src/console/access/api-tokens.js';
+import type { TokenInfo } from '../../../src/node/logins/api-tokens.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';

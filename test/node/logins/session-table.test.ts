@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { ConsoleUser } from '../../../src/console/access/caller.js';
-import { SessionTable } from '../../../src/console/access/session-table.js';
+import type { ConsoleUser } from '../../../src/node/logins/caller.js';
+import { SessionTable } from '../../../src/node/logins/session-table.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 function setUp() {

@@ -4,6 +4,9 @@ import { Principal, type Right } from '../../cluster/access/principal.js';
 import type { RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { readLoginName } from '../../core/tenant-names.js';
+import type { Clock } from '../../core/clock.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 
 /** Who uses the console, as a login function says. */
 export interface ConsoleUser {
@@ -128,6 +131,17 @@ export class Caller {
       unlisten();
       unlistenToken?.();
     };
+  }
+
+  /** Calls `handle` when the login expires. */
+  onExpired(clock: Clock, handle: () => void): Unlisten {
+    const { endMs } = this;
+    if (endMs === undefined) return () => undefined;
+    // Timers follow another clock, and a check that comes a moment early would find the login valid.
+    const wait = (): void => alarm.set(clock.now() + endMs - majorityMs(clock));
+    const alarm = new Alarm(clock, () => (majorityMs(clock) >= endMs ? handle() : wait()));
+    wait();
+    return () => alarm.stop();
   }
 
   /** Says whether a new check of the login has found the same user with the same source of rights. */

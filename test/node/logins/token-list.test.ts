@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { TokenList } from '../../../src/console/access/token-list.js';
+import { TokenList } from '../../../src/node/logins/token-list.js';
 import { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';

@@ -1,0 +1,71 @@
+import { createHash } from 'node:crypto';
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { perNode } from '../../host/host-of.js';
+import { passwordsOf } from '../../host/node-passwords.js';
+import { askEach } from '../../host/operations/ask-nodes.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import { NodeSecrets } from '../../io/nodejs/node-secrets.js';
+import { registry } from '../../state/registry/feature.js';
+import { readPasswordMarks } from '../../state/resources/api/account-password.js';
+import { ApiTokens, type TokenNotifier } from './api-tokens.js';
+import { Logins, type LoginSources, type SessionUser } from './logins.js';
+import { SessionTable } from './session-table.js';
+
+/** The service by which consoles share sessions, and announce the end of a token. */
+export const sessionsContract = defineService('scalebus.console', {
+  version: '1.0.0',
+  methods: {
+    findSession: call<string, readonly SessionUser[]>({ idempotent: true }),
+    endSession: call<string>({ idempotent: true }),
+  },
+});
+const { endSession } = wiresOf(sessionsContract);
+
+/** The sessions of a node. The first call offers them to the other nodes. */
+export const sessionsOf = perNode('sessions', ({ parts, clusterParts }): SessionTable => {
+  const sessions = new SessionTable(parts.clock);
+  clusterParts.rpc.register(sessionsContract, {
+    findSession: (token) => [sessions.find(token) ?? []].flat(),
+    endSession: (token) => sessions.end(token),
+  });
+  return sessions;
+});
+
+/** Creates the checks of passwords and API tokens for one way in. The caller MUST stop `tokens`. */
+export function createLogins(
+  host: FeatureHost,
+  sources: Pick<LoginSources, 'users' | 'login' | 'accounts'>,
+): { readonly logins: Logins; readonly tokens: ApiTokens } {
+  const { clock, logger, access } = host.parts;
+  const secrets = new NodeSecrets();
+  const logins = new Logins({
+    ...sources,
+    secrets,
+    passwords: passwordsOf(host),
+    sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  });
+  const tokens = new ApiTokens({
+    registry: host.api(registry),
+    clock,
+    logger,
+    access,
+    logins,
+    secrets,
+    notifier: createTokenNotifier(host),
+    readMarks: () => readPasswordMarks(host),
+  });
+  return { logins, tokens };
+}
+
+/** The end of an API token travels like that of a session, under a name that no cookie can have. Earlier releases ignore it. */
+function createTokenNotifier(host: FeatureHost): TokenNotifier {
+  const prefix = 'token ';
+  return {
+    tellEnd: (id) => askEach(host.rpc, endSession, prefix + id, { timeoutMs: 1000 }),
+    onEnd: (handle) =>
+      sessionsOf(host).listen((name) => {
+        if (name.startsWith(prefix)) handle(name.slice(prefix.length));
+      }),
+  };
+}
