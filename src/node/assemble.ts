@@ -259,6 +259,7 @@ function createLinks(
     },
     withRing(membership.keyRing, {
       authenticate: options.authenticate,
+      logIn: options.logIn,
       connectAccount: (account, end) => parts.accounts.connect(account, end),
       capabilities: [
         ...parts.codec.capabilities,

@@ -19,6 +19,7 @@ const featureOptions: Readonly<Record<FeatureOption, true>> = {
   copies: true,
   history: true,
   files: true,
+  rsocketAccounts: true,
   edge: true,
   registry: true,
   resources: true,

@@ -20,6 +20,7 @@ import { guestStreams } from './guests/guest-streams.js';
 import { createNodeEnvironment, createOptionSources } from './node-environment.js';
 import { NodeHost } from './node-host.js';
 import { type NodeOptions, resolveNodeOptions, type ResolvedNodeOptions } from './options/node-options.js';
+import { rsocketLogins, withRsocketLogins } from './logins/rsocket-feature.js';
 
 /** Creates a node. Throws `invalid-options` or `insecure-address`. No port is opened before `start()`. */
 export function createNode(options: NodeOptions = {}): ClusterNode {
@@ -44,7 +45,12 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
   readonly config: ClusterNode['config'];
 
   constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {
-    const host = new NodeHost(environment, options, [guestStreams, ...features]);
+    const withLogins = withRsocketLogins(options, () => host);
+    const host: NodeHost<ResolvedNodeOptions> = new NodeHost(environment, withLogins, [
+      guestStreams,
+      ...features,
+      rsocketLogins,
+    ]);
     super(host);
     this.#host = host;
     this.devices = host.api(devices);

@@ -26,6 +26,7 @@ import type { SimDisk } from '../io/storage/sim/sim-disk.js';
 import { SimFiles } from '../io/storage/sim/sim-files.js';
 import { loadFeatures } from '../host/feature.js';
 import { features } from '../node/features.js';
+import { rsocketLogins } from '../node/logins/rsocket-feature.js';
 
 /** Port of each simulated node. Each machine has its own address. */
 const simPort = 7700;
@@ -59,7 +60,7 @@ export class SimCluster {
   /** `names` are the machines, with one node on each. The first three are the seeds. */
   constructor(seed: number, names: readonly string[]) {
     this.simulator = new Simulator({ seed });
-    this.simulator.pauseUntil(loadFeatures(features));
+    this.simulator.pauseUntil(loadFeatures([...features, rsocketLogins]));
     this.network = new SimNetwork(this.simulator);
     this.#names = names;
     this.#seeds = names.slice(0, 3).map((host) => addressToText({ host, port: simPort }));

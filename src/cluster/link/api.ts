@@ -60,6 +60,8 @@ export interface LinkPeer extends NodeId {
   readonly capabilities: ReadonlySet<string>;
   /** Only for an RSocket client: the media type of data that its SETUP named. */
   readonly dataType?: string;
+  /** @internal Throws `unauthorized` unless its login may call the service. A token may allow less than its account. */
+  readonly requireCall?: (service: string) => void;
 }
 
 /**

@@ -3,18 +3,18 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { LinkPeer } from './api.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
-import type { LinkOptions } from './link-options.js';
+import type { AccountLogin, LinkOptions, RsocketClient } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime, linkMime } from './stream-kinds.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-/** Decides on the SETUP of a connection: nodes and guests continue with hello, other RSocket clients need the `authenticate` hook. */
+/** Decides on the SETUP of a connection: nodes and guests continue with hello, other RSocket clients need a login. */
 export class ForeignSetup {
   readonly #options: LinkOptions;
   readonly #guesses: GuessLimit;
   readonly #owner: ForeignSetupOwner;
-  /** Each ends the count of a client that acts as an account. */
-  readonly #releases = new Map<RsocketLink, Unlisten>();
+  /** They end the count of a client that acts as an account, and the watch of its login. */
+  readonly #releases = new Map<RsocketLink, readonly Unlisten[]>();
 
   constructor(options: LinkOptions, guesses: GuessLimit, owner: ForeignSetupOwner) {
     this.#guesses = guesses;
@@ -24,46 +24,50 @@ export class ForeignSetup {
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
     if (setup.metadataMime === linkMime) return 'accept';
-    const { authenticate } = this.#options;
+    const { authenticate, logIn } = this.#options;
     const { rejectedSetup, unsupportedSetup } = connectionErrorCodes;
-    if (authenticate === undefined) {
-      return this.#refusal(rejectedSetup, 'this node accepts no RSocket clients: set its option authenticate');
+    if (authenticate === undefined && logIn === undefined) {
+      return this.#refusal(rejectedSetup, 'this node accepts no RSocket clients: set rsocketAccounts or authenticate');
     }
     if (setup.metadataMime !== compositeMime) {
       return this.#refusal(unsupportedSetup, `metadata must be ${compositeMime}`);
     }
     const { remote, certificate } = link.connection;
     const { metadataMime, dataMime, metadata, data } = setup;
+    const client = { remote, certificate, metadataMime, dataMime, metadata, data };
+    const checked = logIn?.(client).then((login) => ({ ...login, name: toLinkName(login.account, link) }));
+    void (checked ?? this.#askHook(link, client)).then(
+      (login) => (login === undefined ? this.#reject(link, 'not authenticated') : this.#admit(link, login, dataMime)),
+      (error: unknown) => this.#reject(link, withoutCode(errorText(error))),
+    );
+    return 'wait';
+  }
+
+  #askHook(link: RsocketLink, client: RsocketClient): Promise<ForeignLogin | undefined> {
+    const { authenticate } = this.#options;
+    const { remote, metadata, data } = client;
     const login = { way: 'rsocket', remote, account: '', secret: Uint8Array.from([...metadata, ...data]) } as const;
     // A hook may refuse by an exception too.
-    const ask = (): Promise<unknown> =>
+    const ask = (): Promise<ForeignLogin | undefined> =>
       new Promise((resolve) => {
-        resolve(authenticate({ remote, certificate, metadataMime, dataMime, metadata, data }));
-      }).catch(() => undefined);
-    void this.#guesses
-      .guard(login, ask, { isRight: (answer) => findLogin(answer, link) !== undefined, held: () => undefined })
-      .then((answer) => this.#onAnswer(link, findLogin(answer, link), dataMime));
-    return 'wait';
+        resolve(authenticate?.(client));
+      }).then(
+        (answer) => findLogin(answer, link),
+        () => undefined,
+      );
+    return this.#guesses.guard(login, ask, { isRight: (found) => found !== undefined, held: () => undefined });
   }
 
   /** A connection ended. */
   onEnded(link: RsocketLink): void {
-    this.#releases.get(link)?.();
+    for (const release of this.#releases.get(link) ?? []) release();
     this.#releases.delete(link);
   }
 
-  #onAnswer(link: RsocketLink, login: ForeignLogin | undefined, dataType: string): void {
+  #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, dataType: string): void {
     if (link.isEnded) return;
-    const { rejectedSetup } = connectionErrorCodes;
-    if (login === undefined) {
-      link.engine.refuseSetup(this.#refusal(rejectedSetup, 'not authenticated'));
-      return;
-    }
     const refusal = this.#owner.findRefusal(login.name) ?? this.#connect(link, login.account);
-    if (refusal !== undefined) {
-      link.engine.refuseSetup(this.#refusal(rejectedSetup, refusal));
-      return;
-    }
+    if (refusal !== undefined) return this.#reject(link, refusal);
     const { remote } = link.connection;
     link.engine.metadataForm = 'composite';
     const known = {
@@ -76,6 +80,20 @@ export class ForeignSetup {
     } as const;
     this.#owner.bringUp(link, { ...known, dataType });
     link.acceptSetup();
+    if (watch !== undefined)
+      this.#releaseAtEnd(
+        link,
+        watch(() => link.close('closed', 'the login has ended')),
+      );
+  }
+
+  #reject(link: RsocketLink, text: string): void {
+    if (!link.isEnded) link.engine.refuseSetup(this.#refusal(connectionErrorCodes.rejectedSetup, text));
+  }
+
+  #releaseAtEnd(link: RsocketLink, release: Unlisten): void {
+    if (link.isEnded) release();
+    else this.#releases.set(link, [...(this.#releases.get(link) ?? []), release]);
   }
 
   /** Says why the account cannot have the connection. */
@@ -84,7 +102,7 @@ export class ForeignSetup {
     const { connectAccount } = this.#options;
     if (connectAccount === undefined) return 'this node has no accounts';
     try {
-      this.#releases.set(
+      this.#releaseAtEnd(
         link,
         connectAccount(account, (why) => link.close('closed', why)),
       );
@@ -100,13 +118,17 @@ export class ForeignSetup {
   }
 }
 
-type ForeignLogin = Pick<LinkPeer, 'name' | 'account'>;
+type ForeignLogin = Pick<LinkPeer, 'name'> & Partial<AccountLogin>;
 
 /** Many clients can share an account, so each of their links gets a name of its own. */
-function findLogin(answer: unknown, { id }: RsocketLink): ForeignLogin | undefined {
+function toLinkName(account: string, { id }: RsocketLink): string {
+  return `${account} #${id}`;
+}
+
+function findLogin(answer: unknown, link: RsocketLink): ForeignLogin | undefined {
   if (typeof answer === 'string') return answer === '' ? undefined : { name: answer };
   const account = readField(answer, 'account');
-  return typeof account === 'string' && account !== '' ? { name: `${account} #${id}`, account } : undefined;
+  return typeof account === 'string' && account !== '' ? { name: toLinkName(account, link), account } : undefined;
 }
 
 /** What the owner of the links does for RSocket clients. */

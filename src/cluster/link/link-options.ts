@@ -54,6 +54,8 @@ export interface LinkOptions {
   readonly wireVersions: WireVersions;
   /** Decides which RSocket clients may connect. @defaultValue undefined: none */
   readonly authenticate: RsocketAccountAuthenticator | undefined;
+  /** Takes the place of `authenticate`. It limits wrong secrets itself, and rejects with the reason for the client. @defaultValue undefined */
+  readonly logIn: ((client: RsocketClient) => Promise<AccountLogin>) | undefined;
   /**
    * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes or the heap is full,
    * and throws to refuse the client. @defaultValue undefined: no accounts
@@ -78,6 +80,14 @@ export interface RsocketClient {
 /** The account as which an RSocket client acts. It has the right `call` and the quotas of that account, and a change of the account disconnects it. */
 export interface RsocketAccount {
   readonly account: string;
+}
+
+/** An RSocket client that has given the password or a token of an account. */
+export interface AccountLogin extends RsocketAccount {
+  /** See `LinkPeer.requireCall`. */
+  readonly requireCall: (service: string) => void;
+  /** Calls `end` when the login expires or is revoked. */
+  readonly watch: (end: () => void) => Unlisten;
 }
 
 /**
@@ -129,6 +139,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   capabilities: [],
   wireVersions: { min: wireVersionMin, max: wireVersion },
   authenticate: undefined,
+  logIn: undefined,
   connectAccount: undefined,
   checkCertificate: undefined,
 };

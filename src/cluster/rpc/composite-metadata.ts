@@ -20,12 +20,14 @@ const entriesMax = 32;
 
 const routingType = 'message/x.rsocket.routing.v0';
 const dataTypeType = 'message/x.rsocket.mime-type.v0';
+const authenticationType = 'message/x.rsocket.authentication.v0';
 /** The well-known ids that matter here (Well-known MIME Types). */
 const wellKnown: Readonly<Record<number, string>> = {
   0x01: 'application/cbor',
   0x05: 'application/json',
   0x06: 'application/octet-stream',
   0x7a: dataTypeType,
+  0x7c: authenticationType,
   0x7e: routingType,
 };
 
@@ -52,6 +54,31 @@ export function readCompositeMetadata(bytes: Uint8Array): RsocketRequest | undef
   }
   if (route === undefined) return undefined;
   return { route, dataType, headers: headers.size === 0 ? undefined : Object.fromEntries(headers) };
+}
+
+/** The login of an RSocket client (Authentication Extension v0). */
+export type RsocketCredentials = { readonly user: string; readonly password: string } | { readonly token: string };
+
+const authenticationKinds: Readonly<Record<number, string>> = { 0x00: 'simple', 0x01: 'bearer' };
+
+/** Finds simple or bearer authentication in composite metadata; `undefined` when it has neither, or is malformed. */
+export function findCredentials(bytes: Uint8Array): RsocketCredentials | undefined {
+  const reader = new ByteReader(bytes);
+  for (let count = 0; reader.ok && reader.remaining > 0 && count < entriesMax; count += 1) {
+    const type = readType(reader);
+    const content = reader.bytes(reader.u24());
+    if (type === authenticationType) return readCredentials(new ByteReader(content));
+  }
+  return undefined;
+}
+
+function readCredentials(reader: ByteReader): RsocketCredentials | undefined {
+  const kind = readType(reader, authenticationKinds);
+  const user = kind === 'simple' ? bytesToText(reader.bytes(reader.u16())) : undefined;
+  const secret = bytesToText(reader.bytes(reader.remaining));
+  if (!reader.ok) return undefined;
+  if (user !== undefined) return { user, password: secret };
+  return kind === 'bearer' ? { token: secret } : undefined;
 }
 
 /** Writes composite metadata: the route, the media type of the data, and an entry for each header. */
@@ -97,9 +124,9 @@ function readRoute(content: Uint8Array): Route | undefined {
   return dot <= 0 ? undefined : { service: first.slice(0, dot), instanceId: '', method: first.slice(dot + 1) };
 }
 
-function readType(reader: ByteReader): string {
+function readType(reader: ByteReader, names = wellKnown): string {
   const head = reader.u8();
-  if (head >= 0x80) return wellKnown[head & 0x7f] ?? `well-known ${head & 0x7f}`;
+  if (head >= 0x80) return names[head & 0x7f] ?? `well-known ${head & 0x7f}`;
   return latin1(reader.bytes(head + 1));
 }
 

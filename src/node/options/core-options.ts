@@ -9,6 +9,7 @@ import { isLoopbackHost } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { type DataKeySources, resolveDataKeys } from './data-key-options.js';
 import { type coreFields, toMicroseconds } from './core-fields.js';
+import type { LinkOptions } from '../../cluster/link/link-options.js';
 
 /** Options of `createNode` of `scalebus/core`: those of a node without its features. All are optional. */
 export interface CoreNodeOptions extends Given<typeof coreFields> {}
@@ -36,6 +37,8 @@ export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'rol
   readonly dataKeys: readonly Uint8Array[];
   readonly access: LiveAccess;
   readonly rpc: RpcOptions;
+  /** Set with `rsocketAccounts`. */
+  readonly logIn?: LinkOptions['logIn'];
   /** Set for another `engine` than our own. */
   readonly loadEngine?: () => Promise<EngineFactory>;
 }

@@ -1,5 +1,5 @@
 import { accessFields } from '../../cluster/access/options.js';
-import { choice, code, fields, path, size } from '../../config/kinds.js';
+import { boolean, choice, code, fields, path, size } from '../../config/kinds.js';
 import { edgeFields } from '../../features/edge/options.js';
 import { filesFields } from '../../features/files/options.js';
 import { historyField } from '../../features/history/options.js';
@@ -48,6 +48,15 @@ export const nodeFields = fields({
   /** The port at which devices fetch files, and the quota of files. @defaultValue no port */
   files: filesFields,
   ...accessFields.shape,
+  /**
+   * Lets RSocket clients log in with the password or an API token of an account, by RSocket's simple or bearer authentication. It cannot be
+   * combined with `authenticate`. @defaultValue false
+   */
+  rsocketAccounts: boolean({
+    flag: '--rsocket-accounts',
+    variable: 'SCALEBUS_RSOCKET_ACCOUNTS',
+    about: 'let RSocket clients log in with the password or a token of an account',
+  }),
   /** Makes this node an edge: it dials a hub, and keeps what the hub has not stored yet. Needs `data`. @defaultValue no hub */
   edge: edgeFields,
   /**

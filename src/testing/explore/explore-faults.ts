@@ -11,6 +11,7 @@ import { drawSteps, type FaultKind, faultKinds, type Plan, planToText, shrinkPla
 import { type Failure, ProgramRun, type RunResult, type RunSettings } from './program-run.js';
 import type { ProgramTest, SimWorld } from './program-test.js';
 import { storyToText } from './story.js';
+import { rsocketLogins } from '../../node/logins/rsocket-feature.js';
 
 /** Options of `exploreFaults`. */
 export interface ExploreOptions {
@@ -91,7 +92,7 @@ export async function exploreFaults(
   };
   searches += 1;
   try {
-    await loadFeatures(features);
+    await loadFeatures([...features, rsocketLogins]);
     const first = await run(replay ?? { seed: 0, steps: drawSteps(new SeededRandom(0), steps), faults: [] }, []);
     if (replay !== undefined) return explored;
     assertSomeStepDone(first);

@@ -160,6 +160,7 @@ export class RpcServer {
     try {
       if (accounts === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
       accounts.require(account, request.route.service);
+      stream.link.peer.requireCall?.(request.route.service);
       counted = accounts.openCall(account, this.#accountCallsMax, request.headers);
       const method = this.#find(request.route, kindOf[interaction], request);
       if (method instanceof ClusterError) throw method;

@@ -1,0 +1,30 @@
+import { ClusterError } from '../../core/errors.js';
+import { defineFeature, type Feature, type FeatureHost } from '../../host/feature.js';
+import type { ResolvedNodeOptions } from '../options/node-options.js';
+import type { RsocketLogins } from './rsocket-logins.js';
+
+/** Runs with the option `rsocketAccounts`. */
+export const rsocketLogins: Feature<RsocketLogins, unknown, ResolvedNodeOptions> = defineFeature({
+  name: 'logins of RSocket clients',
+  load: () => import('./rsocket-logins.js'),
+  onJoined: async (host: FeatureHost<ResolvedNodeOptions>) => {
+    if (host.options.rsocketAccounts === true) await host.use(rsocketLogins);
+  },
+});
+
+/** Lets the links of a node ask that feature. They start before it. Throws `invalid-options`. */
+export function withRsocketLogins(options: ResolvedNodeOptions, getHost: () => FeatureHost): ResolvedNodeOptions {
+  if (options.rsocketAccounts !== true) return options;
+  if (options.authenticate !== undefined) {
+    throw new ClusterError('invalid-options', 'option rsocketAccounts: give either this or authenticate, not both');
+  }
+  return {
+    ...options,
+    logIn: async (client) => {
+      const host = getHost();
+      const logins = host.state === 'running' ? host.find(rsocketLogins) : undefined;
+      if (logins === undefined) throw new ClusterError('unavailable', `this node is ${host.state}: connect again`);
+      return logins.logIn(client);
+    },
+  };
+}

@@ -1,0 +1,91 @@
+import type { AccountLogin, RsocketClient } from '../../cluster/link/link-options.js';
+import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
+import { isLoopbackHost } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { remoteToHost } from '../../core/ip-range.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { Caller } from './caller.js';
+import { createLogins } from './node-logins.js';
+
+type Host = FeatureHost<{ readonly tls?: unknown }>;
+
+/** Checks the SETUP frames of RSocket clients against the accounts and their API tokens. The deadline is that of the handshake. */
+export class RsocketLogins {
+  readonly #host: Host;
+  readonly #checks: ReturnType<typeof createLogins>;
+  readonly #log: FaultLog;
+  #hasWarned = false;
+
+  constructor(host: Host) {
+    const { access, clock, logger } = host.parts;
+    this.#host = host;
+    this.#checks = createLogins(host, { users: {}, login: undefined, accounts: access });
+    this.#log = new FaultLog(clock, logger);
+  }
+
+  /** Rejects with a reason that a stranger may read. */
+  async logIn({ metadata, remote }: RsocketClient): Promise<AccountLogin> {
+    const given = findCredentials(metadata);
+    if (given === undefined) {
+      throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
+    }
+    const account = 'token' in given ? this.#checks.tokens.nameOf(given.token) : given.user;
+    const caller = await this.#host.clusterParts.guesses.guard(
+      { way: 'rsocket', remote, account, secret: metadata },
+      () => this.#findCaller(given),
+      {
+        isRight: (found) => found !== undefined,
+        held: () => {
+          throw new ClusterError('overloaded', 'too many wrong passwords or tokens: wait a minute');
+        },
+      },
+    );
+    if (caller === undefined) throw new ClusterError('unauthorized', this.#describeRefusal());
+    this.#warnOfClearText(remoteToHost(remote));
+    return {
+      account: caller.name,
+      requireCall: (service) => caller.require('call', service),
+      watch: (end) => {
+        const stops = [caller.token?.revoked.listen(end), caller.onExpired(this.#host.parts.clock, end)];
+        return () => stops.forEach((stop) => stop?.());
+      },
+    };
+  }
+
+  /** Runs after the links have closed, because a client must lose a revoked token until then. */
+  close(): void {
+    this.#checks.tokens.stop();
+  }
+
+  async #findCaller(given: RsocketCredentials): Promise<Caller | undefined> {
+    const { logins, tokens } = this.#checks;
+    try {
+      if ('token' in given) return await tokens.check(given.token);
+      const known = await logins.check(given.user, given.password);
+      return known && new Caller(known.user, this.#host.parts.access);
+    } catch (error) {
+      this.#log.warn('the login of an RSocket client could not be checked', 'rsocket', { error });
+      throw new ClusterError('unavailable', 'the login could not be checked: connect again', { cause: error });
+    }
+  }
+
+  #describeRefusal(): string {
+    return this.#host.startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting')
+      ? 'this node is loading its accounts: connect again'
+      : 'wrong user, password or token';
+  }
+
+  #warnOfClearText(from: string): void {
+    if (this.#hasWarned || this.#host.options.tls !== undefined || isLoopbackHost(from)) return;
+    this.#hasWarned = true;
+    this.#host.parts.logger.warn('an RSocket client has logged in over the network without TLS: set the option tls', {
+      from,
+    });
+  }
+}
+
+/** See `rsocketLogins`. */
+export function start(host: Host): RsocketLogins {
+  return new RsocketLogins(host);
+}
