@@ -103,6 +103,9 @@ function copyAllowed(headers: Readonly<Record<string, string>>, sender: Sender):
 /** The header with the account that a caller acts for. Only nodes can set it. */
 export const userHeader = 'scalebus-user';
 
+/** The header with the RSocket client whose call a node forwards. No HTTP header has a slash, so a program that passes those on cannot set it by accident. */
+export const callerHeader = 'scalebus-forwarded/caller';
+
 /** The header of a request for an alarm whose caller has only some devices. The way in has checked only that the key names one of them. */
 export const scopedHeader = 'scalebus-scoped';
 

@@ -27,6 +27,8 @@ export interface CallHead {
   readonly remainingMs: number;
   readonly depth: number;
   readonly headers: Readonly<Record<string, string>> | undefined;
+  /** The RSocket client for which another node makes the call. It travels in `callerHeader`. */
+  readonly caller?: string;
 }
 
 /** Most routes that one direction of a link remembers. Calls on further routes name their route each time. */

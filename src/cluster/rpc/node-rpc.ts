@@ -21,6 +21,7 @@ import { CallScope, isBackgroundService } from './call-scope.js';
 import type { ActiveCall } from './calling/call-queue.js';
 import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.js';
 import type { CallingContext, CallRoutes } from './calling/calling-context.js';
+import { findForwarder } from './calling/forward-call.js';
 import { LinkRoutes } from './calling/link-routes.js';
 import { RpcClients } from './calling/rpc-clients.js';
 import { callAll, invoke, invokeStream } from './calling/untyped-calls.js';
@@ -59,7 +60,7 @@ import type {
 import type { CallDrain } from './serving/call-drain.js';
 import { createRegistration, type Registration } from './serving/registration.js';
 import type { LinkAccounts } from './serving/link-accounts.js';
-import { RpcServer } from './serving/rpc-server.js';
+import { RpcServer, type RpcServerDeps } from './serving/rpc-server.js';
 import type { ServedCall, ServingContext } from './serving/served-call.js';
 import { TurnClock } from './turn-clock.js';
 import { inSubscriberContext } from './emit-in.js';
@@ -159,8 +160,9 @@ export class NodeRpc implements RpcManager, Startable {
     };
     const { foreignCodecs, accounts } = deps;
     const values = new LinkValues(codec, deps.readHeapLimit);
+    const forward: RpcServerDeps['findForwarder'] = (route) => findForwarder(this.#clients, route, deps.usage);
     this.#server = new RpcServer(
-      { links, codec, values, foreignCodecs, accounts, shared: this.#serving, origin },
+      { links, codec, values, foreignCodecs, accounts, shared: this.#serving, origin, findForwarder: forward },
       this.#options,
     );
     this.#calling = {

@@ -31,6 +31,8 @@ export interface ServedMethod {
   readonly keyScope?: RegisterOptions['keyScope'];
   /** It may never end by itself, so a stopping node waits for it only for a short time. */
   readonly isOpenEnded: boolean;
+  /** Its handler calls another node, which checks the input and keeps the answer for an idempotency key. */
+  readonly isForwarder?: true;
   readonly handler: (input: unknown, context: CallContext) => unknown;
   readonly prepare?: Preparation | undefined;
   readonly served: Counter;

@@ -14,9 +14,9 @@ import {
   streamErrorCodes,
   type StreamSink,
 } from '../../link/api.js';
-import { isSystemService } from '../../access/system-names.js';
+import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.js';
 import type { MethodKind } from '../api.js';
-import type { CallHead, Route } from '../call-metadata.js';
+import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
 import { bringsDefinitions, LinkCodec, type LinkValues } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
@@ -27,9 +27,10 @@ import { toForeignCodec } from '../foreign-codec.js';
 import { AccountSink } from './account-sink.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
-import { type FoundHead, type FoundRoute, RouteCache } from './route-cache.js';
+import { type FoundRoute, RouteCache } from './route-cache.js';
 import { type AnswerPort, ServedCall, type ServingContext } from './served-call.js';
 import { StreamPort } from './stream-port.js';
+import { withOptionalNulls } from './optional-nulls.js';
 
 /** What the serving side of a node needs. */
 export interface RpcServerDeps {
@@ -42,6 +43,7 @@ export interface RpcServerDeps {
   readonly accounts?: LinkAccounts | undefined;
   readonly shared: ServingContext;
   readonly origin: ErrorOrigin;
+  readonly findForwarder: (route: Route) => ServedMethod | undefined;
 }
 
 /** Limits of the serving side. */
@@ -126,26 +128,33 @@ export class RpcServer {
   beginLocal(known: FoundRoute, kind: MethodKind, head: CallHead, port: AnswerPort): ServedCall | ClusterError {
     const found = this.#findCached(known, kind, head, true);
     if (found instanceof ClusterError) return found;
-    return new ServedCall(this.#deps.shared, found, head, port);
+    return new ServedCall(this.#deps.shared, isFromOutside(head) ? withOptionalNulls(found) : found, head, port);
   }
 
   #accept(incoming: IncomingStream): StreamSink {
     const { stream, payload } = incoming;
-    if (incoming.metadataForm === 'scalebus' && bringsDefinitions(payload)) return this.#define(stream, payload);
-    const foreign = incoming.metadataForm === 'composite' ? this.#readForeign(stream.link, payload) : undefined;
-    const request = incoming.metadataForm === 'composite' ? foreign : this.#routesOf(stream.link).read(payload);
-    if (request === undefined) {
-      stream.fail(streamErrorCodes.invalid, emptyBytes);
-      return ignoringSink;
-    }
-    if (foreign !== undefined && stream.link.peer.account !== undefined) {
-      return this.#acceptForAccount(incoming, foreign, stream.link.peer.account);
-    }
+    if (incoming.metadataForm === 'composite') return this.#acceptForeign(incoming);
+    if (bringsDefinitions(payload)) return this.#define(stream, payload);
+    const request = this.#routesOf(stream.link).read(payload);
+    if (request === undefined) return refuseMalformed(stream);
     const kind = kindOf[incoming.interaction];
     const method = findAccountFault(stream.link, request.route.service) ?? this.#findCached(request, kind, request);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
-    const codec = method.raw ? this.#rawCodec : foreign === undefined ? this.#codecOf(stream.link) : foreign.codec;
-    if (codec === undefined) return this.#refuse(stream, this.#unknownType(foreign?.dataType));
+    const codec = method.raw ? this.#rawCodec : this.#codecOf(stream.link);
+    if (!isFromOutside(request)) return this.#begin(incoming, method, request, codec);
+    return this.#begin(incoming, withOptionalNulls(method), withCaller(request, stream.link), codec);
+  }
+
+  #acceptForeign(incoming: IncomingStream): StreamSink {
+    const { stream, payload, interaction } = incoming;
+    const request = this.#readForeign(stream.link, payload);
+    if (request === undefined) return refuseMalformed(stream);
+    const { account } = stream.link.peer;
+    if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
+    const method = this.#findForClient(request, kindOf[interaction]);
+    if (method instanceof ClusterError) return this.#refuse(stream, method);
+    const codec = method.raw ? this.#rawCodec : request.codec;
+    if (codec === undefined) return this.#refuse(stream, this.#unknownType(request.dataType));
     return this.#begin(incoming, method, request, codec);
   }
 
@@ -162,7 +171,7 @@ export class RpcServer {
       accounts.require(account, request.route.service);
       stream.link.peer.requireCall?.(request.route.service);
       counted = accounts.openCall(account, this.#accountCallsMax, request.headers);
-      const method = this.#find(request.route, kindOf[interaction], request);
+      const method = this.#findForClient(request, kindOf[interaction]);
       if (method instanceof ClusterError) throw method;
       counted.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
@@ -261,7 +270,7 @@ export class RpcServer {
     const dataType = request.dataType ?? link.peer.dataType;
     // `application/octet-stream` in the request itself asks for bytes; in SETUP it is only what libraries send when nobody has chosen.
     const codec = request.dataType === this.#rawCodec.name ? this.#rawCodec : this.#findForeignCodec(dataType);
-    return { route, codec, dataType, remainingMs: 0, depth: 1, headers, method: undefined, revision: -1 };
+    return { route, codec, dataType, remainingMs: 0, depth: 1, headers };
   }
 
   #findForeignCodec(dataType: string | undefined): Codec | undefined {
@@ -282,14 +291,30 @@ export class RpcServer {
     const isSame = method?.kind === kind && known.revision === this.#revision;
     const isFree = !this.#refusing && this.#deps.shared.active.size < this.#limits.servedMax;
     if (isSame && isFree && head.depth === 1) return method;
-    const found = this.#find(known.route, kind, head, isLocal);
+    const found = this.#findRefusal(known.route, kind, head, isLocal) ?? checkKind(this.#findOwn(known.route), kind);
     if (found instanceof ClusterError) return found;
     known.method = found;
     known.revision = this.#revision;
     return found;
   }
 
-  #find(route: Route, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
+  /** An RSocket client knows only this node, so it also gets the methods of the others. */
+  #findForClient(request: ForeignCall, kind: MethodKind): ServedMethod | ClusterError {
+    const { route } = request;
+    const refusal = this.#findRefusal(route, kind, request, false);
+    if (refusal !== undefined) return refusal;
+    const own = this.#findOwn(route);
+    try {
+      return checkKind(
+        own instanceof ClusterError ? (this.#deps.findForwarder(route) ?? own) : withOptionalNulls(own),
+        kind,
+      );
+    } catch (error) {
+      return ClusterError.from(error, 'not-found');
+    }
+  }
+
+  #findRefusal(route: Route, kind: MethodKind, head: CallHead, isLocal: boolean): ClusterError | undefined {
     // The caller of a one-way method would not learn of a refusal.
     const isDrained = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isDrained) return new ClusterError('not-executed', 'this node is stopping');
@@ -299,6 +324,10 @@ export class RpcServer {
     if (head.depth > this.#limits.depthMax) {
       return new ClusterError('call-depth', `more than ${this.#limits.depthMax} calls led to this one`);
     }
+    return undefined;
+  }
+
+  #findOwn(route: Route): ServedMethod | ClusterError {
     const ids = this.#services.get(route.service);
     const registration = route.instanceId === '' ? firstOf(ids) : ids?.get(route.instanceId);
     if (registration === undefined) {
@@ -306,9 +335,7 @@ export class RpcServer {
       return new ClusterError('not-executed', `${route.service} is not served here`);
     }
     const method = registration.methods.get(route.method);
-    if (method === undefined) return new ClusterError('not-found', `${route.service} has no method ${route.method}`);
-    if (method.kind === kind) return method;
-    return new ClusterError('incompatible', `${route.service}.${route.method} is a ${method.kind}, not a ${kind}`);
+    return method ?? new ClusterError('not-found', `${route.service} has no method ${route.method}`);
   }
 
   #refuse(stream: Stream, error: ClusterError): StreamSink {
@@ -318,7 +345,7 @@ export class RpcServer {
   }
 }
 
-interface ForeignCall extends FoundHead {
+interface ForeignCall extends RoutedHead {
   /** `undefined` when the client named a media type that is not known here. */
   readonly codec: Codec | undefined;
   readonly dataType: string | undefined;
@@ -339,6 +366,28 @@ const kindOf: Readonly<Record<Interaction, MethodKind>> = {
   stream: 'stream',
   channel: 'channel',
 };
+
+function refuseMalformed(stream: Stream): StreamSink {
+  stream.fail(streamErrorCodes.invalid, emptyBytes);
+  return ignoringSink;
+}
+
+function checkKind(found: ServedMethod | ClusterError, kind: MethodKind): ServedMethod | ClusterError {
+  if (found instanceof ClusterError || found.kind === kind) return found;
+  return new ClusterError('incompatible', `${found.service}.${found.name} is a ${found.kind}, not a ${kind}`);
+}
+
+/** Says whether a node makes the call for a client of HTTP, WebSocket or RSocket. */
+function isFromOutside({ headers }: CallHead): boolean {
+  return headers !== undefined && (userHeader in headers || callerHeader in headers);
+}
+
+/** Only a member names another caller, and not for an edge. The header goes, so that a handler does not pass it on. */
+function withCaller(head: CallHead, { peer }: Link): CallHead {
+  const { [callerHeader]: caller, ...headers } = head.headers ?? {};
+  if (caller === undefined) return head;
+  return { ...head, headers, ...(peer.role === 'peer' && !(viaHeader in headers) && { caller }) };
+}
 
 function firstOf<T>(items: ReadonlyMap<string, T> | undefined): T | undefined {
   for (const item of items?.values() ?? []) return item;

@@ -2,7 +2,7 @@ import type { Observable, Subscription } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { onAbort } from '../../../core/abort-listener.js';
 import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
 import { isThenable } from '../../../core/thenable.js';
 import type { TimerWheel, WheelEntry } from '../../../core/time/timer-wheel.js';
@@ -141,11 +141,11 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   get idempotencyKey(): string | undefined {
     const key = this.#head.headers?.[idempotencyHeader];
-    return key !== undefined && this.#method.kind === 'call' ? key : undefined;
+    return key !== undefined && this.#method.kind === 'call' && this.#method.isForwarder !== true ? key : undefined;
   }
 
   get caller(): string {
-    return this.#port.caller;
+    return this.#head.caller ?? this.#port.caller;
   }
 
   get depth(): number {
@@ -310,7 +310,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     failed.add();
     if (kind === 'one-way') this.#shared.unheard(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
-    this.#port.fail(reason, this.#entered && !(kind === 'call' && isNotExecuted(error)));
+    const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
+    this.#port.fail(reason, this.#entered && hasRun);
     // A source that is still being read learns from the signal that it can stop.
     this.#end(this.#pump === undefined ? undefined : reason);
   }

@@ -1,0 +1,70 @@
+import { withoutUndefined } from '../../../core/option-checks.js';
+import type { HeldItems } from '../../access/held-items.js';
+import { noQuotas } from '../../access/machine/quotas.js';
+import { callerHeader, isSystemService, userHeader } from '../../access/system-names.js';
+import type { Route } from '../call-metadata.js';
+import type { ServedMethod } from '../serving/registration.js';
+import type { ServingContext } from '../serving/served-call.js';
+import { idempotencyHeader } from '../idempotency-key.js';
+import { callOnce, createStream } from './client-builder.js';
+import type { ItemStream } from './item-stream.js';
+import type { RpcClients } from './rpc-clients.js';
+
+/** The node with the real handler counts the call as served. */
+const uncounted = { add: () => undefined };
+
+/**
+ * A stand-in that passes the call of an RSocket client on; `undefined` if no other node has the service. Throws `not-found` if none has the
+ * method. See docs/decisions/0134-other-languages.md.
+ */
+export function findForwarder(
+  clients: RpcClients,
+  { service, instanceId, method: name }: Route,
+  usage: ServingContext['usage'],
+): ServedMethod | undefined {
+  const isElsewhere = clients
+    .instances(service)
+    .some(({ node, id }) => node !== clients.selfName && (instanceId === '' || id === instanceId));
+  if (!isElsewhere || isSystemService(service)) return undefined;
+  const method = clients.findByName(service, name);
+  const { kind, idempotent } = method;
+  const hasItems = kind === 'stream' || kind === 'channel';
+  const handler: ServedMethod['handler'] = (input, { caller, headers, signal }) => {
+    const options = withoutUndefined({
+      headers: { ...headers, [callerHeader]: caller },
+      instanceId: instanceId === '' ? undefined : instanceId,
+      idempotencyKey: kind === 'call' ? headers[idempotencyHeader] : undefined,
+      // As with a handler of this node, the client decides how long it waits.
+      timeoutMs: Number.POSITIVE_INFINITY,
+      signal: kind === 'one-way' ? undefined : signal,
+    });
+    if (!hasItems) return callOnce(method, input, options);
+    const items = createStream(method, input, options);
+    const owner = headers[userHeader];
+    return owner === undefined ? items : readHeld(items, usage?.holdItems({ owner, quotas: noQuotas }));
+  };
+  return {
+    service,
+    instanceId,
+    name,
+    kind,
+    idempotent,
+    handler,
+    isForwarder: true,
+    isOpenEnded: hasItems,
+    raw: method.codec.name === 'application/octet-stream',
+    input: undefined,
+    output: undefined,
+    keepAnswersMs: 0,
+    served: uncounted,
+    failed: uncounted,
+  };
+}
+
+async function* readHeld(items: ItemStream<unknown>, held: HeldItems | undefined): AsyncIterable<unknown> {
+  try {
+    yield* held === undefined ? items : items.readHeld(held);
+  } finally {
+    held?.close();
+  }
+}

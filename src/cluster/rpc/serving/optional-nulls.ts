@@ -1,0 +1,47 @@
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { readField } from '../../../core/errors.js';
+import { isThenable } from '../../../core/thenable.js';
+import type { ServedMethod } from './registration.js';
+
+type Result = StandardSchemaV1.Result<unknown>;
+
+/** The method for callers from outside: a `null` field that its schema refuses counts as absent, because Python and Jackson write unset fields so. */
+export function withOptionalNulls(method: ServedMethod): ServedMethod {
+  const standard = method.input?.['~standard'];
+  if (standard === undefined) return method;
+  const validate = (value: unknown): Result | Promise<Result> => {
+    const retry = (result: Result): Result | Promise<Result> => {
+      const paths = Array.from(result.issues ?? [], toKeys).filter((path) => isNullField(value, path));
+      return paths.length === 0 ? result : standard.validate(withoutFields(value, paths));
+    };
+    const first = standard.validate(value);
+    return isThenable(first) ? first.then(retry) : retry(first);
+  };
+  return { ...method, input: { '~standard': { version: 1, vendor: standard.vendor, validate } } };
+}
+
+function toKeys({ path = [] }: StandardSchemaV1.Issue): readonly string[] {
+  return Array.from(path, (part) => String(typeof part === 'object' ? part.key : part));
+}
+
+function isNullField(value: unknown, path: readonly string[]): boolean {
+  const holder = path.slice(0, -1).reduce((part, key) => readField(part, key), value);
+  return !Array.isArray(holder) && path.slice(-1).some((key) => readField(holder, key) === null);
+}
+
+/** It copies what it changes, because a caller in this process still has the value. */
+function withoutFields(value: unknown, paths: readonly (readonly string[])[]): unknown {
+  const below = new Map<string, string[][]>();
+  for (const [key = '', ...rest] of paths) {
+    const known = below.get(key) ?? [];
+    known.push(rest);
+    below.set(key, known);
+  }
+  const copy = Object.assign(Array.isArray(value) ? [] : {}, value);
+  for (const [key, rests] of below) {
+    const part = readField(value, key);
+    if (part === null) Reflect.deleteProperty(copy, key);
+    else Reflect.set(copy, key, withoutFields(part, rests));
+  }
+  return copy;
+}
