@@ -3,6 +3,7 @@ import { loadCommands } from '../../src/cli/add-commands.js';
 import { operations as ofConsole } from '../../src/console/operations.js';
 import { toRoutes } from '../../src/console/route.js';
 import { loadOperations } from '../../src/node/all-operations.js';
+import { describeRight } from '../../src/host/operations/operation.js';
 
 const heading = '## Addresses\n';
 
@@ -17,13 +18,14 @@ export async function createHttpReference(page: string): Promise<string> {
     ),
   );
   const withAddress = new Set<string>();
-  const rows = routes.map(({ operation: { http, right, summary, differs, cli, commands: named = [] } }) => {
+  const rows = routes.map(({ operation }) => {
+    const { http, summary, differs, cli, commands: named = [] } = operation;
     const names = [...(cli === undefined ? [] : [nameOf(cli.usage)]), ...named];
     for (const name of names) {
       assert.ok(commands.has(name), `${http} names the command ${name}, which does not exist`);
       withAddress.add(name);
     }
-    const needs = right === undefined ? 'depends on the input' : `\`${right[0]}: [${right[1]}]\``;
+    const needs = describeRight(operation) ?? 'depends on the input';
     return toRow(`\`${http}\``, summary, needs, names.map((name) => `\`${name}\``).join(', '), differs ?? '');
   });
   const others = [...commands]

@@ -14,7 +14,7 @@ import { readinessOf } from '../host/readiness.js';
 import { ask } from '../host/operations/ask-nodes.js';
 import { findSubject } from '../host/operations/audit-rule.js';
 import { Live, toMessage } from '../host/operations/live.js';
-import type { Operation } from '../host/operations/operation.js';
+import { findNamedRight, type Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
 import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.js';
 import { Caller } from '../node/logins/caller.js';
@@ -238,7 +238,9 @@ export class ConsoleApp {
     } finally {
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
-        const kind = right === undefined || result === 'unauthorized' ? 'other' : 'administration';
+        // The requests of producers must not push those of administrators out of the log.
+        const isCommon = right === undefined || findNamedRight(operation, caller) !== undefined;
+        const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
         this.#parts.audit.record({ ...caller.author, from: request.from, ...change, result }, kind);
       }
     }

@@ -10,7 +10,7 @@ import { withoutUndefined } from '../core/option-checks.js';
 import { ask, follow } from '../host/operations/ask-nodes.js';
 import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
 import { type Live, liveItems } from '../host/operations/live.js';
-import { needsKey, type Operation } from '../host/operations/operation.js';
+import { findNamedRight, needsKey, type Operation } from '../host/operations/operation.js';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
 import { encodeLater } from '../io/codec/codec-queue.js';
 import { isIterable } from './clients/operation-calls.js';
@@ -89,10 +89,11 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
   if (operation === undefined || wire === undefined) throw needsKey(`${call.service}/${call.method}`.slice(0, 200));
   if (isTraffic(operation)) request.countAsTraffic();
   const { node, caller } = request;
+  const { audit } = operation;
   return {
-    audit: operation.audit,
+    audit: audit && findNamedRight(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
-      operation.admit(operation.right === undefined ? readNamed(operation, input) : {}, caller);
+      operation.admit(operation.right === undefined ? readNamed(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
       // Another node counts the items for this user too, and a history says who gave a command.
       const named = { ...options, headers: { 'scalebus-user': caller.name } };

@@ -24,6 +24,8 @@ export const rightFlags = {
   request: flag('--request <PATTERN>', 'topics that it may send requests to', many),
   call: flag('--call <SERVICE>', 'service that it may call, or *', many),
   follow: flag('--follow <STREAM>', 'stream that it may read, or *', many),
+  append: flag('--append <STREAM>', 'stream that it may append to, or *', many),
+  start: flag('--start <JOB>', 'job that it may start, or *', many),
 };
 
 /** The commands by which people and scripts work without the key of the cluster. */

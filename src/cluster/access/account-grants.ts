@@ -22,6 +22,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
   const receive = subscribe && withLastAnswer(subscribe);
   const mqttPublish = publish && overMqtt(publish);
   const usesMqtt = [...rights.subscribe, ...rights.publish].some((one) => reachesFilter(one, ['mqtt', '#'], 'some'));
+  const manage = findNameGrant(rights.manage);
   const spoken = rights.speak && createDeviceSet(rights.speak, labelsOf);
   return {
     publish,
@@ -32,8 +33,11 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     call: findNameGrant(rights.call),
     serve: findNameGrant(rights.serve),
     follow: findNameGrant(rights.follow),
+    // An administrator has them too, and so can make a token that has nothing else.
+    append: manage?.('streams') === true ? always : findNameGrant(rights.append),
+    start: manage?.('registry') === true ? always : findNameGrant(rights.start),
     view: findNameGrant([...rights.view, ...rights.manage]),
-    manage: findNameGrant(rights.manage),
+    manage,
     edge: mayBeEdge(rights) ? always : undefined,
     'edge-publish': mayBeEdge(rights) ? publish : undefined,
     record: mayBeEdge(rights) ? always : undefined,
@@ -57,7 +61,7 @@ export function isListed(rights: Rights, right: ListedRight, name: string): bool
 
 /** Says whether an account may do all that it could before a change. */
 export function hasAllRights(after: Rights, before: Rights): boolean {
-  const keepsLists = [...workRights, ...areaRights].every((right) => includesAll(after[right], before[right]));
+  const keepsLists = [...workRights, ...consoleRights].every((right) => includesAll(after[right], before[right]));
   const keepsDevices =
     after.devices.length === 0 || (before.devices.length > 0 && includesAll(after.devices, before.devices));
   const keepsSpeak =
@@ -66,20 +70,20 @@ export function hasAllRights(after: Rights, before: Rights): boolean {
 }
 
 const workRights = ['publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow'] as const;
-const areaRights = ['view', 'manage'] as const;
+const consoleRights = ['view', 'manage', 'append', 'start'] as const;
 
-/** An account without any right is an edge that sends its streams. One with only areas of the console belongs to a person or a tool. */
+/** An account without any right is an edge that sends its streams. One with only rights for the console belongs to a person or a tool. */
 function mayBeEdge(rights: Rights): boolean {
-  const has = (right: (typeof workRights | typeof areaRights)[number]): boolean => rights[right].length > 0;
-  return rights.edge ?? (workRights.some(has) || !areaRights.some(has));
+  const has = (right: (typeof workRights | typeof consoleRights)[number]): boolean => (rights[right] ?? []).length > 0;
+  return rights.edge ?? (workRights.some(has) || !consoleRights.some(has));
 }
 
-function includesAll(wide: readonly string[], narrow: readonly string[]): boolean {
+function includesAll(wide: readonly string[] = [], narrow: readonly string[] = []): boolean {
   const names = new Set(wide);
   return narrow.every((name) => names.has(name));
 }
 
-function findNameGrant(names: readonly string[]): ((name: string) => boolean) | undefined {
+function findNameGrant(names: readonly string[] = []): ((name: string) => boolean) | undefined {
   if (names.length === 0) return undefined;
   return names.includes('*') ? always : (name) => names.includes(name);
 }

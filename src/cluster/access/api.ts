@@ -22,6 +22,10 @@ export interface Rights {
   readonly serve: readonly string[];
   /** Streams that it may read. */
   readonly follow: readonly string[];
+  /** Streams that it may append to. */
+  readonly append?: readonly string[];
+  /** Jobs whose runs it may start and look up. */
+  readonly start?: readonly string[];
   /** If not empty, the only devices that it has, with their topics and alarms: `*`, `product/*`, `product/id` or `label=value`. */
   readonly devices: readonly string[];
   /** Areas of the console that it may look at. */
@@ -37,7 +41,7 @@ export interface Rights {
 }
 
 /** The rights that every account has as a list. */
-export type ListedRight = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas'>;
+export type ListedRight = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas' | 'append' | 'start'>;
 
 /** Says who may do what. Everything that lets in others than members asks it. */
 export interface Access extends FixedAccess {

@@ -16,6 +16,10 @@ export interface Subjects {
   readonly call: string;
   readonly serve: string;
   readonly follow: string;
+  /** To append to the stream of this name. */
+  readonly append: string;
+  /** To start a run of the job of this name, and to look one up. */
+  readonly start: string;
   readonly view: string;
   readonly manage: string;
   /** To act as the edge of this name. */

@@ -32,13 +32,17 @@ export const roleFields = fields({
   serve: names,
   /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. */
   follow: names,
+  /** Streams that it may append to, by name; `*` means every stream of a program. */
+  append: names,
+  /** Jobs whose runs it may start and look up by id; `*` means every job. */
+  start: names,
   /** Limits it to these devices, with their topics and alarms: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue no limit */
   devices: names,
   /** Areas of the console that it may look at, such as `devices`; `*` means every area. */
   view: areas,
   /** Areas of the console that it may look at and change; `*` means every area. */
   manage: areas,
-  /** Whether it may act as an edge. @defaultValue true, unless it has only `view` or `manage` rights */
+  /** Whether it may act as an edge. @defaultValue true, unless it has only `view`, `manage`, `append` or `start` rights */
   edge: boolean(),
   /** Devices that it may speak for over MQTT, written like `devices`. @defaultValue those whose topics it may publish on */
   speak: names,
@@ -148,6 +152,7 @@ export function mergeRights(given: readonly Role[]): Rights {
   const all = (right: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
     ...new Set(given.flatMap((one) => one[right] ?? [])),
   ];
+  const [append, start] = [all('append'), all('start')];
   const quotas = mergeQuotas(given.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
   return {
     publish: all('publish'),
@@ -157,6 +162,8 @@ export function mergeRights(given: readonly Role[]): Rights {
     call: all('call'),
     serve: all('serve'),
     follow: all('follow'),
+    ...(append.length > 0 && { append }),
+    ...(start.length > 0 && { start }),
     devices: all('devices'),
     view: all('view'),
     manage: all('manage'),

@@ -57,6 +57,11 @@ export function isSystemService(service: string): boolean {
   return service.startsWith('scalebus.');
 }
 
+/** Says whether a feature keeps its own data in a stream. */
+export function isSystemStream(stream: string): boolean {
+  return /^scalebus[-.]/.test(stream);
+}
+
 /** Says whether a stream has the bytes of a file, and the key of its tickets. Only the rights for files open it. */
 export function isFileStream(stream: unknown): boolean {
   return typeof stream === 'string' && /^scalebus-file(?:-of-hub)?\./.test(stream);

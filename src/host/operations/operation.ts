@@ -3,7 +3,7 @@ import type { MethodKind } from '../../cluster/rpc/api.js';
 import type { MethodDefinition } from '../../cluster/rpc/contract.js';
 import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.js';
 import { assert } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import type { ArgumentsOf, Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
 import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
@@ -53,6 +53,8 @@ type DeclaredRight<Http, Input> =
 interface Facts {
   /** One line for `--help`, OpenAPI and the reference. */
   readonly summary: string;
+  /** A right that is enough without that for the area, and the input with the name that it must list. */
+  readonly namedRight?: readonly [right: 'append' | 'start', input: string];
   /** It answers with server-sent events. The text names them. */
   readonly events?: string;
   /** Its inputs follow the question mark, and the body is any value. */
@@ -173,7 +175,10 @@ export function defineOperation(
     right: typeof right === 'object' ? right : undefined,
     admit: (given, caller) => {
       if (caller.tenant !== undefined && declaration.tenants === undefined) throw notForTenants();
-      admit(right, given, caller);
+      const named = findNamedRight(operation, caller);
+      const name = named && readField(given, named[1]);
+      if (named !== undefined && typeof name === 'string') caller.require(named[0], name);
+      else admit(right, given, caller);
     },
     http,
     wire,
@@ -184,6 +189,18 @@ export function defineOperation(
       : undefined,
   };
   return operation;
+}
+
+/** The `namedRight` of an operation, if the caller depends on it. */
+export function findNamedRight({ right, namedRight }: Operation, caller: RightHolder): Operation['namedRight'] {
+  if (namedRight === undefined || right === undefined || caller.allows(...right)) return undefined;
+  return caller.principal.hasAny(namedRight[0]) ? namedRight : undefined;
+}
+
+/** The rights of an operation for OpenAPI and the reference; `undefined` if it needs no area. */
+export function describeRight({ right, namedRight }: Operation): string | undefined {
+  const other = namedRight === undefined ? '' : ` or \`${namedRight[0]}: [${namedRight[1].toUpperCase()}]\``;
+  return right && `\`${right[0]}: [${right[1]}]\`${other}`;
 }
 
 function admit(right: DeclaredRight<undefined, object>, input: object, caller: RightHolder): void {

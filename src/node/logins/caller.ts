@@ -23,7 +23,15 @@ export function mayUseConsole(access: FixedAccess | undefined, account: string |
 }
 
 const readerGrants: Grants = { view: always, subscribe: always, receive: always, follow: always };
-const changerGrants: Grants = { ...readerGrants, manage: always, publish: always, request: always, call: always };
+const changerGrants: Grants = {
+  ...readerGrants,
+  manage: always,
+  publish: always,
+  request: always,
+  call: always,
+  append: always,
+  start: always,
+};
 
 /** The API token by which a user has logged in. */
 export interface UsedToken {
@@ -172,7 +180,17 @@ function followAccount(access: Access, account: string): () => Principal {
 }
 
 /** The actions of a console. */
-const tokenActions = ['view', 'manage', 'publish', 'subscribe', 'request', 'call', 'follow'] as const;
+const tokenActions = [
+  'view',
+  'manage',
+  'publish',
+  'subscribe',
+  'request',
+  'call',
+  'follow',
+  'append',
+  'start',
+] as const;
 
 /** A token may do only what its own rights and its maker both allow. */
 function narrowPrincipal(maker: Principal, token: UsedToken): Principal {

@@ -3,7 +3,19 @@ import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { normalizeTopic } from '../../core/topic.js';
 import { follow } from '../../host/operations/ask-nodes.js';
-import { boolean, converted, data, duration, either, fields, having, list, size, text } from '../../config/kinds.js';
+import {
+  boolean,
+  converted,
+  data,
+  duration,
+  either,
+  fields,
+  having,
+  list,
+  map,
+  size,
+  text,
+} from '../../config/kinds.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import {
   aboveZero,
@@ -24,9 +36,10 @@ import { wiresOf } from '../../host/operations/wire.js';
 import type { StreamDefinition, StreamSource } from './api.js';
 import { consumerToLine, itemToLine, ofPartition, streamToLine, streamToLines } from './commands/stream-lines.js';
 import { sequenceError } from './partitions/partition-sums.js';
-import { type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
+import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
+import { headersMax } from '../../core/limits.js';
 
 type Start = ConsumerReset['from'];
 
@@ -161,20 +174,23 @@ export const operations = [
   defineOperation({
     ...manage,
     summary: 'store a value (JSON or a text)',
-    input: fields({ stream, value: required('any value', data()), topic, id }),
+    input: fields({
+      stream,
+      value: required('any value', data()),
+      topic,
+      id,
+      key: optional('events with the same key go to one partition, and are handled in order'),
+      headers: optional('strings that are stored with the event', map(anyText, { most: headersMax })),
+      expect: optional('store it only if the last record has this sequence', whole),
+    }),
+    namedRight: ['append', 'stream'],
     wire: access.append,
     tenants: appendOfTenant,
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    answer: (input, { ask, caller }) => {
-      requireTopic(input.topic, caller);
-      return ask(access.append, checkNoFile(input));
-    },
-    relay: ({ headers, ...input }, { call, caller }) => {
-      requireTopic(input.topic, caller);
-      return call({ ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) });
-    },
+    answer: (input, { ask, caller }) => ask(access.append, checkAppend(input, caller)),
+    relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',
       flags: fields({
@@ -257,8 +273,9 @@ function checkNoFile<Input>(input: Input): Input {
   return input;
 }
 
-function requireTopic(name: string | undefined, caller: RightHolder): void {
-  if (name !== undefined && name !== '') caller.require('publish', normalizeTopic(name));
+function checkAppend({ headers, ...input }: AppendRequest, caller: RightHolder): AppendRequest {
+  if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
+  return { ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
 function findStart(given: string): Start | undefined {

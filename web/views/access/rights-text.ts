@@ -11,6 +11,8 @@ const rights = [
   'call',
   'serve',
   'follow',
+  'append',
+  'start',
   'speak',
 ];
 
