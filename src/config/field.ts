@@ -164,8 +164,8 @@ export interface ReadOptions {
   readonly withoutDefaults?: boolean;
   /** Drops unknown fields without an error, for inputs from nodes of a later version. */
   readonly allowsUnknown?: boolean;
-  /** A field with nothing after its colon counts as not given. @defaultValue it is refused */
-  readonly allowsEmpty?: boolean;
+  /** A field with nothing after its colon counts as not given. With `except-data`, a field that takes any value keeps its `null`. @defaultValue it is refused */
+  readonly allowsEmpty?: boolean | 'except-data';
   /** Errors do not show a text that stands in place of a switch, a list or a group. It may be a secret in the wrong line. */
   readonly hidesTexts?: boolean;
   /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so it is no default. */

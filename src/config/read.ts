@@ -138,7 +138,7 @@ function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): 
       continue;
     }
     const part = { ...stepInto({ ...reading, value }, key), needsUnit: spelling.needsUnit };
-    const allowsEmpty = [options.allowsEmpty, forgives === 'null', spelling.field.traits.takesNull].includes(true);
+    const allowsEmpty = [forgives === 'null', isNullAbsent(spelling.field, options)].includes(true);
     if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
     const first = givenAs.get(spelling.name);
     givenAs.set(spelling.name, key);
@@ -146,6 +146,10 @@ function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): 
     else report(part, `${first} is the same field; give only one of them`, 'name');
   }
   return withMissing(shape, result, reading);
+}
+
+function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): boolean {
+  return traits.takesNull === true || (allowsEmpty === 'except-data' ? form.kind !== 'data' : allowsEmpty === true);
 }
 
 /** A program may give an instance of a class. Its getters and methods count, or a hook that forbids something would be lost without a word. */

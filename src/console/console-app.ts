@@ -37,7 +37,7 @@ import { pageAnswer, type ReadPage } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { SliceQueue } from '../core/time/slices.js';
 import { TurnBudget } from '../core/time/turn-budget.js';
-import { checkQuery, prepareJson, readBody, readJson, readQuery } from './read-input.js';
+import { checkQuery, prepareJson, readBody, readJson, readQuery, refuseMisplaced } from './read-input.js';
 import type { OwnRequest } from './own-request.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { FleetRecord } from './fleet/fleet-record.js';
@@ -48,6 +48,7 @@ import { isTraffic } from './traffic.js';
 import { toTenantNode } from './tenant-node.js';
 import { notForTenants } from '../host/operations/tenant-call.js';
 import { consoleMetrics } from './console-metrics.js';
+import { findTrace, withTrace } from '../host/operations/trace-headers.js';
 
 /** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
@@ -224,6 +225,7 @@ export class ConsoleApp {
     const { operation, query, body } = route;
     const { right, audit } = operation;
     if (operation.hasStrictQuery === true) checkQuery({ ...query, ...everyQuery }, request);
+    else refuseMisplaced({ ...query, ...everyQuery }, body, request);
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
     let answer: unknown;
@@ -251,9 +253,11 @@ export class ConsoleApp {
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
     const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
+    const trace = findTrace(request.headers);
     return {
       node,
       clock,
+      trace,
       api: (feature) => {
         if (tenant !== undefined) throw notForTenants();
         return api(feature);
@@ -269,7 +273,7 @@ export class ConsoleApp {
       record: (change, kind) => audit.record({ ...caller.author, from: request.from, ...change }, kind),
       caller,
       options,
-      ask: (wire, input, usual) => ask(node.rpc, wire, input, { ...usual, ...options() }),
+      ask: (wire, input, usual) => ask(node.rpc, wire, input, withTrace({ ...usual, ...options() }, trace)),
       body: () => readJson(request),
       // The IETF draft puts the key in quotes, and most clients do not.
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),

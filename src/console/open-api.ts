@@ -17,11 +17,11 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
     openapi: '3.1.0',
     info: { title: 'scalebus', version: packageVersion, description: 'The HTTP interface of a node.' },
     servers: [{ url: '..' }],
-    security: [{ password: [] }, {}],
+    security: [{ token: [] }, { password: [] }, {}],
     paths,
     components: {
       schemas: { ...namedSchemas, ...services.schemas, Error: errorSchema },
-      securitySchemes: { password: { type: 'http', scheme: 'basic' } },
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' }, password: { type: 'http', scheme: 'basic' } },
     },
   };
 }

@@ -83,12 +83,18 @@ export const operations = [
     right: ({ service }, caller) => caller.require('call', service),
     audit: ['node'],
     answer: ({ service, method, ...at }, request: OwnRequest): unknown => {
-      const { node, caller, clock, options, holdItems, body, idempotencyKey } = request;
+      const { node, caller, clock, options, holdItems, body, idempotencyKey, trace } = request;
       const isKeyed = idempotencyKey !== undefined && takesKeyHeader(node, service);
       const call = allowCall(node, caller, {
         service,
         method,
-        options: { ...options(), ...at, holdItems, ...(isKeyed && { idempotencyKey }) },
+        options: {
+          ...options(),
+          ...at,
+          holdItems,
+          ...(trace && { headers: trace }),
+          ...(isKeyed && { idempotencyKey }),
+        },
         input: body(),
       });
       return call.isStream ? liveItems(clock, (cancel) => call.items(cancel)) : call.once();

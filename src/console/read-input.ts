@@ -37,6 +37,19 @@ export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'
   }
 }
 
+/**
+ * For an endpoint that was released with the promise to ignore unknown parameters, such as cache busters. Throws `invalid-options` for one
+ * that is clearly meant as an option: a field of the body, or an option that the same work has in a program.
+ */
+export function refuseMisplaced(shape: Shape, body: Shape | undefined, { query }: Pick<ConsoleRequest, 'query'>): void {
+  if (query.size === 0) return;
+  for (const name of [...Object.keys(body ?? {}), 'group', 'idempotencyKey']) {
+    if (name in shape || spellingsOf(body ?? {}, name).every((key) => (query.get(key) ?? '') === '')) continue;
+    const advice = body !== undefined && name in body ? ': put it into the body' : '';
+    throw new ClusterError('invalid-options', `this endpoint has no parameter ${name}${advice}`);
+  }
+}
+
 /** Reads a body that is an object with only these fields. Throws `invalid-options` or `invalid-value`. */
 export function readBody<S extends Shape>(shape: S, request: Pick<ConsoleRequest, 'body'>): ResolvedShape<S> {
   const value = readJson(request) ?? {};
@@ -64,7 +77,7 @@ function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'te
     );
   }
   try {
-    return read(fields(shape), given, { from });
+    return read(fields(shape), given, { from, allowsEmpty: 'except-data' });
   } catch (cause) {
     // Its details serve only to find the lines in a file.
     throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause });

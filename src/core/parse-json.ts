@@ -26,6 +26,12 @@ export function parseExactJson(text: string, depthMax = 1000): unknown {
   return JSON.parse(replaceWords(text, (word) => (isLongInteger(word) ? `"${word}"` : word)));
 }
 
+/** Gives the long integers in the output of `JSON.stringify` an exponent, so that `parseExactJson` reads them as the numbers that they were. */
+export function withExponents(json: string): string {
+  if (!/\d{16}/.test(json)) return json;
+  return replaceWords(json, (word) => (isLongInteger(word) ? Number(word).toExponential() : word));
+}
+
 /** Whether a text is a whole number that a `number` cannot hold exactly. */
 export function isLongInteger(text: string): boolean {
   return /^-?[1-9]\d{15,}$/.test(text) && !Number.isSafeInteger(Number(text));

@@ -5,7 +5,7 @@ import type { EventBus } from '../cluster/bus/event-bus.js';
 import { layerCodec } from '../io/codec/layered-codec.js';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
-import { jsonCodec } from '../io/codec/json-codec.js';
+import { foreignJsonCodec, jsonCodec } from '../io/codec/json-codec.js';
 import { LinkManager } from '../cluster/link/link-manager.js';
 import {
   type CertificateCheck,
@@ -115,7 +115,7 @@ export async function startParts(
     membership.attachStreams(links);
     const shared = { links, membership, clock, logger, metrics };
     const tables = new SharedTables(shared);
-    const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
+    const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
     const tags = { ...environment.hostTags, ...options.tags };
     const opened = openTables(tables, membership, options.tags);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;

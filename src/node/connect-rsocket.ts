@@ -11,7 +11,7 @@ import { toForeignCodec } from '../cluster/rpc/foreign-codec.js';
 import { type ForeignRoute, ForeignRoutes } from '../cluster/rpc/calling/foreign-routes.js';
 import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calling/scalecube-calls.js';
 import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.js';
-import { jsonCodec } from '../io/codec/json-codec.js';
+import { foreignJsonCodec } from '../io/codec/json-codec.js';
 import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
 import { findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
@@ -68,7 +68,7 @@ export async function connectRsocket(options: RsocketServerOptions): Promise<Rso
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `guest-${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
   const links = new GuestLinks({ self, clock, secrets, connections, logger, metrics }, resolveLinkOptions());
-  const codec = toForeignCodec(options.codec === 'msgpack' ? createPlainMsgpackCodec() : jsonCodec);
+  const codec = toForeignCodec(options.codec === 'msgpack' ? createPlainMsgpackCodec() : foreignJsonCodec);
   const connection = await dial(connections, address, timeoutMs);
   // Spring reads the media type from SETUP only. A URL may contain a token, so the link is named after the host.
   const link = links.linkRsocket(connection, isWebsocketUrl(address) ? connection.remote : address, codec.name);

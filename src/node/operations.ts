@@ -29,6 +29,7 @@ import type { OperationRequest, RightHolder } from '../host/operations/operation
 import { unchanged } from '../host/operations/tenant-call.js';
 import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
 import { levelChangeFields, levelDuration, levelQueryFields, wantedLevel } from './telemetry/log-level-fields.js';
+import { withTrace } from '../host/operations/trace-headers.js';
 
 /** What `stats` answers when it is asked for a summary. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
@@ -136,8 +137,8 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
-    answer: (message, { node, caller }) => {
-      const { topic: name, value, ...options } = withRetainer(message, caller);
+    answer: (message, { node, caller, trace }) => {
+      const { topic: name, value, ...options } = withRetainer(withTrace(message, trace), caller);
       return node.bus.publish(name, value, options);
     },
     commands: ['pub'],
@@ -161,8 +162,11 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: mayRequest,
-    answer: (input, { node, ask, caller }) =>
-      ask(nodeWires.request, signed(input, caller), { node: node.name, timeoutMs: (input.timeoutMs ?? 10_000) + 1000 }),
+    answer: (input, { node, ask, caller, trace }) =>
+      ask(nodeWires.request, signed(withTrace(input, trace), caller), {
+        node: node.name,
+        timeoutMs: (input.timeoutMs ?? 10_000) + 1000,
+      }),
     commands: ['request'],
   }),
   defineOperation({
@@ -176,9 +180,9 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: mayRequest,
-    answer: (input, { node, clock, caller }) =>
+    answer: (input, { node, clock, caller, trace }) =>
       liveItems(clock, (cancel) =>
-        follow(node.rpc, nodeWires.requestMany, signed(input, caller), { node: node.name, cancel }),
+        follow(node.rpc, nodeWires.requestMany, signed(withTrace(input, trace), caller), { node: node.name, cancel }),
       ),
     commands: ['request'],
   }),

@@ -31,7 +31,7 @@ export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCal
     .map((one) => one.service.methods[method])
     .find((one) => one !== undefined);
   const input = known?.raw === true ? toBytes(call.input) : call.input;
-  const options = { ...call.options, headers: { 'scalebus-user': caller.name } };
+  const options = { ...call.options, headers: { ...call.options.headers, 'scalebus-user': caller.name } };
   return {
     isStream: known?.kind === 'stream',
     check: (now) => now.require('call', service),

@@ -2,7 +2,7 @@ import { type DataFault, isData } from '../../core/data.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../core/json-size.js';
-import { findFaultInSlices, parseJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
+import { findFaultInSlices, parseExactJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
 import { textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { prepareLongValue } from './long-values.js';
@@ -12,6 +12,18 @@ type DataName = 'value' | 'input';
 type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
 const why = 'send a JSON object with a text "type" and a whole number "id"';
+
+/** The browser client sends `timeoutMs` with each of them. */
+const eventFields = ['topic', 'value', 'headers', 'key', 'timeoutMs'];
+const callFields = ['service', 'method', 'input', 'headers', 'node', 'timeoutMs', 'idempotencyKey'];
+const fieldsByType: ReadonlyMap<string, readonly string[]> = new Map([
+  ['subscribe', ['topic']],
+  ['publish', eventFields],
+  ['request', eventFields],
+  ['call', callFields],
+  ['keyed-call', callFields],
+  ['stream', callFields],
+]);
 
 /** A message of a WebSocket client: a JSON object with `type` and `id`. Its methods throw `invalid-options` for a wrong field. */
 export class SocketFrame {
@@ -28,7 +40,7 @@ export class SocketFrame {
     const pieces = { areData: true };
     const see: SeePiece = (piece, depth) => void (pieces.areData &&= isData(piece, depth));
     try {
-      fields = yield* parseJsonInSlices(text, undefined, see);
+      fields = yield* parseExactJsonInSlices(text, undefined, see);
     } catch (cause) {
       throw new ClusterError('protocol', why, { cause });
     }
@@ -48,6 +60,17 @@ export class SocketFrame {
     if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', why);
     this.type = type;
     this.id = Number(id);
+  }
+
+  /** Refuses a field that would have no effect. */
+  checkNames(): void {
+    const known = fieldsByType.get(this.type);
+    if (known === undefined) return;
+    for (const name of Object.keys(Object(this.#fields))) {
+      if (name === 'type' || name === 'id' || known.includes(name) || this.value(name) === null) continue;
+      const text = `${this.type} takes no field ${name.slice(0, 80)}; it takes ${known.join(', ')}`;
+      throw new ClusterError('invalid-options', text, { ran: false });
+    }
   }
 
   /** Its size on the wire. It takes time to find. */

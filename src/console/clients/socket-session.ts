@@ -18,6 +18,7 @@ import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/acce
 import { countPatterns, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 import { toTenantBus } from '../../cluster/access/tenant-bus.js';
+import { findTrace } from '../../host/operations/trace-headers.js';
 
 /** What a session is made from. */
 export interface SessionParts extends OperationCallParts {
@@ -134,6 +135,7 @@ export class SocketSession {
   #run(frame: SocketFrame, operation: Operation): unknown {
     const { type } = frame;
     if (this.#operations.size > operationsMax) throw tooMany(`${operationsMax} open subscriptions and calls`);
+    frame.checkNames();
     if (type === 'subscribe') return this.#subscribe(frame, operation);
     const { usage } = this.#parts.holding;
     const { principal } = this.#parts.caller();
@@ -163,6 +165,7 @@ export class SocketSession {
       node: frame.findText('node'),
       timeoutMs: frame.findCount('timeoutMs'),
       idempotencyKey: frame.findText('idempotencyKey'),
+      headers: readTrace(frame),
       cancel: end,
       holdItems: () => this.#parts.holding.usage.holdItems(this.#parts.caller().principal),
     });
@@ -286,6 +289,14 @@ export function countExpansions(frame: SocketFrame): number {
     // The session answers with this error.
     return 0;
   }
+}
+
+/** Handlers may trust their other headers, because no client of the console can set them. */
+function readTrace(frame: SocketFrame): ReturnType<typeof findTrace> {
+  const headers = frame.headers();
+  const other = Object.keys(headers).find((name) => name !== 'traceparent' && name !== 'tracestate');
+  if (other !== undefined) throw optionError('headers', 'give a call only traceparent and tracestate', other);
+  return findTrace(headers);
 }
 
 function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {

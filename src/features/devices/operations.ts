@@ -8,7 +8,7 @@ import { errorToBody, itemEvents } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { boolean, choice, duration, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { flag, optional, pairs, repeated, required, toggle, unchecked } from '../../host/operations/inputs.js';
+import { flag, optional, pairs, repeated, required, toggle, uncheckedFields } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.js';
@@ -380,7 +380,7 @@ export const operations = [
     summary: 'add or change one device',
     input: fields({
       device,
-      entry: optional('displayName, labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()),
+      entry: optional('displayName, labels, settings, secrets, parent, disabled', uncheckedFields<DeviceEntry>()),
     }),
     wire: put,
     tenants: { input: toClusterEntry, output: unchanged },

@@ -8,6 +8,7 @@ import {
   aboveZero,
   anyText,
   flag,
+  instant,
   optional,
   pairs as pairsOf,
   toggle,
@@ -75,9 +76,9 @@ const correctionInputs = {
 
 /** The inputs that choose readings to delete. */
 export const removedRangeInputs = {
-  time: flag('--time <TIME>', 'the time of one reading, in place of a range'),
-  from: flag('--from <TIME>', 'a date, or a duration before now such as 2h'),
-  to: flag('--to <TIME>', 'the end, which is not included'),
+  time: flag('--time <TIME>', 'the time of one reading, in place of a range', instant),
+  from: flag('--from <TIME>', 'a date, or a duration before now such as 2h', instant),
+  to: flag('--to <TIME>', 'the end, which is not included', instant),
   zone: flag('--zone <NAME>', 'the time zone of dates, such as Europe/Berlin; UTC by default'),
   property: selectionInputs.property,
   ...correctionInputs,

@@ -3,7 +3,7 @@ import { textToTime } from '../../core/date-text.js';
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { aboveZero, flag, optional, required } from '../../host/operations/inputs.js';
+import { aboveZero, flag, instant, optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page } from '../../host/operations/paging.js';
 import { defineWire } from '../../host/operations/wire.js';
@@ -32,7 +32,7 @@ const run = { name, id: required('the id of the run') };
 const state = flag('--state <STATE>', 'only runs in this state', choice(listStates));
 const time = {
   delayMs: flag('--delay <TIME>', 'begin after this time, such as 10m', duration({ least: 0 })),
-  at: flag('--at <DATE>', 'begin at this time, such as 2030-01-31T08:00:00Z'),
+  at: flag('--at <DATE>', 'begin at this time, such as 2030-01-31T08:00:00Z', instant),
 };
 // Runs are keys of the registry, so its rights already let a person read and change them.
 const view = { right: ['view', 'registry'], hasStrictQuery: true } as const;
@@ -125,11 +125,12 @@ export const operations = [
   }),
 ];
 
-function withTime<Input extends { readonly at?: string }>({
+function withTime<Input extends { readonly at?: string | number }>({
   at,
   ...rest
 }: Input): Omit<Input, 'at'> & Pick<RunTime, 'atMs'> {
   if (at === undefined) return rest;
+  if (typeof at === 'number') return { ...rest, atMs: at };
   // A lenient parser reads "10" as a month of the year 2001, and the run would begin at once.
   const atMs = /^\d{4}-\d\d-\d\d/.test(at) ? textToTime(at) : undefined;
   if (atMs === undefined) throw optionError('at', 'give a date such as 2030-01-31T08:00:00Z', at);

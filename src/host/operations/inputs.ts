@@ -1,8 +1,9 @@
 import type { Field, Given, Presence, PresenceIn, Resolved } from '../../config/field.js';
-import { boolean, converted, count, data, list, text } from '../../config/kinds.js';
+import { boolean, converted, count, data, either, list, text } from '../../config/kinds.js';
 import { findDurationMs } from '../../config/units.js';
 import { textToTime, timeFromNow } from '../../core/date-text.js';
 import { readPairs } from '../commands/read-pairs.js';
+import { isRecord } from '../../config/faults.js';
 
 type Described<F extends Field, Is extends Presence = PresenceIn<F>> = Field<Given<F>, Resolved<F>, Is>;
 type Text<Is extends Presence> = Field<string, string, Is>;
@@ -34,6 +35,9 @@ export function flag(spelling: string, about: string, { form, traits }: Field = 
 /** A whole number from 0. */
 export const whole = count({ least: 0, expected: 'a whole number' });
 
+/** A point in time. JSON may also give it in milliseconds since 1970, as answers do. */
+export const instant = either([anyText, whole], { expected: 'a date, or milliseconds since 1970' });
+
 /** A whole number from 1. */
 export const aboveZero = count({ expected: 'a whole number above 0' });
 
@@ -56,8 +60,20 @@ export function pairs(what: string): Field<readonly string[], Readonly<Record<st
 
 /** A value that is passed on as it is, because the node that answers checks it. */
 export function unchecked<Value>(field?: Field): Field<unknown, Value, 'optional'>;
-export function unchecked(field: Field = data()): Field {
+export function unchecked(field: Field = data({ takesNull: true })): Field {
   return field;
+}
+
+/** `unchecked` for an object whose `null` fields count as absent. `inner` names its fields with further such objects, or lists of them. */
+export function uncheckedFields<Value>(...inner: readonly string[]): Field<unknown, Value, 'optional'> {
+  return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, inner) }));
+}
+
+function withoutNulls(value: unknown, inner: readonly string[]): unknown {
+  if (Array.isArray(value)) return value.map((item) => withoutNulls(item, inner));
+  if (!isRecord(value)) return value;
+  const given = Object.entries(value).filter(([, part]) => part !== null);
+  return Object.fromEntries(given.map(([name, part]) => [name, inner.includes(name) ? withoutNulls(part, []) : part]));
 }
 
 /** The time that a date means, or a duration before now such as `2h`. */

@@ -48,7 +48,9 @@ export interface OperationRequest {
   readonly holdItems: (kept?: KeptItems) => HeldItems | undefined;
   /** Counts for the heap guard what the caller leaves in the cluster. A browser's call leaves nothing, and lacks it. */
   readonly usage?: Usage;
-  /** Calls a method with these options. */
+  /** The headers `traceparent` and `tracestate` of the request. */
+  readonly trace?: Readonly<Record<string, string>> | undefined;
+  /** Calls a method with these options, in that trace. */
   readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;

@@ -5,6 +5,8 @@ import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { dataError, malformed, toEncodable } from './data-codec.js';
 import { toJsonBytesInSlices } from './json-writer.js';
+import { parseExactJson } from '../../core/parse-json.js';
+import { toJson } from '../../core/plain-json.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
 export const jsonCodec: Codec = {
@@ -21,25 +23,43 @@ export const jsonCodec: Codec = {
       throw ClusterError.from(error, 'invalid-value');
     }
   },
+  decode: (bytes) => decodeWith(JSON.parse, bytes),
+};
+
+/**
+ * JSON of RSocket programs, by the rules of the HTTP API: see `parseExactJson` and `toJson`. Nodes use `jsonCodec` among themselves, because
+ * a large number that one of them sends must stay a number.
+ */
+export const foreignJsonCodec: Codec = {
+  name: jsonCodec.name,
+  encode(value: unknown): Uint8Array {
+    try {
+      // The check costs less than the replacer of `toJson`.
+      const text: unknown = findJsonFault(value) === undefined ? JSON.stringify(value) : toJson(value);
+      if (typeof text !== 'string') throw dataError({ path: '', why: `JSON has no ${typeof value}` });
+      return textToBytes(text);
+    } catch (error) {
+      throw ClusterError.from(error, 'invalid-value');
+    }
+  },
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {
     try {
-      const fault = findJsonFault(value);
-      if (fault !== undefined) throw dataError(fault);
-      yield;
       return yield* toJsonBytesInSlices(value);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
   },
-  decode(bytes: Uint8Array): unknown {
-    let value: unknown;
-    try {
-      value = JSON.parse(bytesToText(bytes));
-    } catch (error) {
-      throw malformed('application/json', 'it cannot be read', error);
-    }
-    const fault = findJsonFault(value);
-    if (fault !== undefined) throw malformed('application/json', `${fault.path} ${fault.why}`);
-    return value;
-  },
+  decode: (bytes) => decodeWith(parseExactJson, bytes),
 };
+
+function decodeWith(parse: (text: string) => unknown, bytes: Uint8Array): unknown {
+  let value: unknown;
+  try {
+    value = parse(bytesToText(bytes));
+  } catch (error) {
+    throw malformed('application/json', 'it cannot be read', error);
+  }
+  const fault = findJsonFault(value);
+  if (fault !== undefined) throw malformed('application/json', `${fault.path} ${fault.why}`);
+  return value;
+}

@@ -26,6 +26,7 @@ import {
   pairs,
   required,
   unchecked,
+  uncheckedFields,
   whole,
 } from '../../host/operations/inputs.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
@@ -40,6 +41,7 @@ import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } 
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
 import { headersMax } from '../../core/limits.js';
+import { withTrace } from '../../host/operations/trace-headers.js';
 
 type Start = ConsumerReset['from'];
 
@@ -155,7 +157,10 @@ export const operations = [
     summary: 'make a stream; defining it again with the same options changes nothing',
     input: fields({
       stream,
-      definition: required('topics, retention and the other fields of a stream', unchecked<StreamDefinition>()),
+      definition: required(
+        'topics, retention and the other fields of a stream',
+        uncheckedFields<StreamDefinition>('retention', 'sources'),
+      ),
     }),
     wire: access.define,
     answer: (input, { ask }) => ask(access.define, checkNoFile(input)),
@@ -189,7 +194,7 @@ export const operations = [
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    answer: (input, { ask, caller }) => ask(access.append, checkAppend(input, caller)),
+    answer: (input, { ask, caller, trace }) => ask(access.append, checkAppend(withTrace(input, trace), caller)),
     relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',

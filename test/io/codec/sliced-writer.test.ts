@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { must } from '../../../src/core/assert.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import type { Codec } from '../../../src/io/codec/api.js';
-import { jsonCodec } from '../../../src/io/codec/json-codec.js';
+import { foreignJsonCodec } from '../../../src/io/codec/json-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
@@ -74,7 +74,7 @@ describe('encoding in slices', function () {
 
   it('gives RSocket clients what their codecs give in one step, and the same errors @slow', () => {
     const [plain, items] = [createPlainMsgpackCodec(), many(9000, (at) => ({ at: 2 ** 40 + at, id: 'b1' }))];
-    for (const by of [plain, jsonCodec]) {
+    for (const by of [plain, foreignJsonCodec]) {
       assert.ok(assertSameBy(by, { items, no: undefined }) >= 3);
       const wrong = must(by.encodeInSlices?.([{ a: [1, () => 1] }]), 'slices');
       assert.throws(() => finishNow(wrong), /\[0\]\.a\[1\]: /);

@@ -2,7 +2,7 @@ import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
 import { choice, fields, path } from '../../../config/kinds.js';
 import { readField } from '../../../core/errors.js';
 import { defineCommand } from '../../../host/commands/command.js';
-import { flag, optional, required, toggle, unchecked } from '../../../host/operations/inputs.js';
+import { flag, optional, required, toggle, uncheckedFields } from '../../../host/operations/inputs.js';
 import type { OperationRequest } from '../../../host/operations/operation-request.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { page } from '../../../host/operations/paging.js';
@@ -42,7 +42,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
     defineOperation({
       right: ['manage', 'devices'],
       summary: 'say what put would do with a device, and change nothing',
-      input: fields({ device: required('product/id'), entry: optional('as for put', unchecked<DeviceEntry>()) }),
+      input: fields({ device: required('product/id'), entry: optional('as for put', uncheckedFields<DeviceEntry>()) }),
       wire: tryPut,
       tenants: { input: toClusterEntry, output: unchanged },
       http: 'POST /api/devices/try-put',

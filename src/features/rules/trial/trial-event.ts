@@ -9,7 +9,7 @@ const timeMsMax = 253_402_300_799_000;
 /** Checks an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or `invalid-topic`. */
 export function readTrialEvent(given: unknown): TrialEvent {
   const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
-    readField(given, name),
+    name === 'value' ? readField(given, name) : (readField(given, name) ?? undefined),
   );
   if (atMs !== undefined && !isTime(atMs)) {
     throw new ClusterError('invalid-options', 'atMs must be a number: the milliseconds since 1970');

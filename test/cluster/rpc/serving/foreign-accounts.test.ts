@@ -8,7 +8,7 @@ import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js
 import { LinkAccounts } from '../../../../src/cluster/rpc/serving/link-accounts.js';
 import { PayloadView } from '../../../../src/core/payload-view.js';
 import type { Codec } from '../../../../src/io/codec/api.js';
-import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
+import { foreignJsonCodec } from '../../../../src/io/codec/json-codec.js';
 import { emptyBytes } from '../../../../src/core/bytes.js';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { bytesToText, textToBytes } from '../../../../src/core/text.js';
@@ -106,7 +106,7 @@ describe('an RSocket client of another library', () => {
       all: () => items,
     });
     const link = await connect({ account: 'java' });
-    const encode = mock.method(jsonCodec, 'encode');
+    const encode = mock.method(foreignJsonCodec, 'encode');
     const [texts] = open(link, 'feed/all', { interaction: 'stream' });
     await cluster.until(() => texts.length === items.length).finally(() => encode.mock.restore());
     assert.deepEqual(
@@ -189,11 +189,11 @@ describe('an RSocket client of another library', () => {
     const take = (codec: Codec, data: Uint8Array): void => counted.check(PayloadView.of(emptyBytes, data), codec);
     const msgpack = createPlainMsgpackCodec();
     const readings = Array.from({ length: 25_000 }, (_, at) => ({ at, id: 'b1', value: 1.5 }));
-    for (const codec of [jsonCodec, msgpack]) {
+    for (const codec of [foreignJsonCodec, msgpack]) {
       take(codec, codec.encode(readings));
       assert.throws(() => take(codec, codec.encode('x'.repeat(1_100_000))), { code: 'too-large' });
     }
-    assert.throws(() => take(jsonCodec, textToBytes(`[${'{},'.repeat(300_000)}0]`)), { code: 'too-large' });
+    assert.throws(() => take(foreignJsonCodec, textToBytes(`[${'{},'.repeat(300_000)}0]`)), { code: 'too-large' });
     const emptyMaps = new Uint8Array(5 + 0x5_0000).fill(0x80);
     emptyMaps.set([0xdd, 0, 5, 0, 0]);
     assert.throws(() => take(msgpack, emptyMaps), { code: 'too-large' });
