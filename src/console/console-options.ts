@@ -86,6 +86,10 @@ export function hasLogin(
   if ((options.users ?? options.login ?? options.authenticate ?? options.oidc) !== undefined) return true;
   return (
     options.accounts ??
-    [...names].map((name) => access.rightsOf(name)).some(({ view, manage }) => view.length + manage.length > 0)
+    [...names]
+      .map((name) => access.rightsOf(name))
+      .some(({ view, manage, append = [], start = [] }) =>
+        [view, manage, append, start].some(({ length }) => length > 0),
+      )
   );
 }

@@ -14,6 +14,7 @@ import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import type { ListedRight, Rights } from './api.js';
 import { always, deviceGrants, type Grants } from './grants.js';
 import { createDeviceSet, type Labels } from './scope.js';
+import { isSystemStream } from './system-names.js';
 
 /** What the rights of an account grant. Over MQTT they name bus topics too: `/mqtt/room/**` is `room/#`. Throws `invalid-topic`. */
 export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Labels): Grants {
@@ -34,7 +35,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     serve: findNameGrant(rights.serve),
     follow: findNameGrant(rights.follow),
     // An administrator has them too, and so can make a token that has nothing else.
-    append: manage?.('streams') === true ? always : findNameGrant(rights.append),
+    append: manage?.('streams') === true ? always : findAppendGrant(rights.append),
     start: manage?.('registry') === true ? always : findNameGrant(rights.start),
     view: findNameGrant([...rights.view, ...rights.manage]),
     manage,
@@ -86,6 +87,11 @@ function includesAll(wide: readonly string[] = [], narrow: readonly string[] = [
 function findNameGrant(names: readonly string[] = []): ((name: string) => boolean) | undefined {
   if (names.length === 0) return undefined;
   return names.includes('*') ? always : (name) => names.includes(name);
+}
+
+/** With the stream of a feature, a producer could forge readings, or messages to other systems. */
+function findAppendGrant(names: readonly string[] = []): Grants['append'] {
+  return names.includes('*') ? (name) => !isSystemStream(name) || names.includes(name) : findNameGrant(names);
 }
 
 /** The patterns stay as they were written, so all accounts of a role share them. */

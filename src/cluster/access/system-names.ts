@@ -4,6 +4,7 @@ import type { BusEvent } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 import type { Payer } from './machine/quotas.js';
 import type { Scope } from './scope.js';
+import { toOwnName } from '../../core/tenant-names.js';
 
 /** Says whether only nodes may write on a topic of the bus. */
 export function isSystemTopic(topic: string): boolean {
@@ -59,7 +60,7 @@ export function isSystemService(service: string): boolean {
 
 /** Says whether a feature keeps its own data in a stream. */
 export function isSystemStream(stream: string): boolean {
-  return /^scalebus[-.]/.test(stream);
+  return /^(?:backlog|bridge|history)\./.test(toOwnName(stream));
 }
 
 /** Says whether a stream has the bytes of a file, and the key of its tickets. Only the rights for files open it. */

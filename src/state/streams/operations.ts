@@ -186,7 +186,7 @@ export const operations = [
       id,
       key: optional('events with the same key go to one partition, and are handled in order'),
       headers: optional('strings that are stored with the event', map(anyText, { most: headersMax })),
-      expect: optional('store it only if the last record has this sequence', whole),
+      expect: optional('fails with conflict if the topic has a record after this sequence', whole),
     }),
     namedRight: ['append', 'stream'],
     wire: access.append,

@@ -34,7 +34,7 @@ export const rsocketWay: Way = defineWay({
     ...noBroker,
     ...noEdge,
     ...noDevice,
-    'it only calls': ['publish', 'subscribe', 'receive', 'request', 'follow', 'view', 'manage'],
+    'it only calls': ['publish', 'subscribe', 'receive', 'request', 'follow', 'append', 'start', 'view', 'manage'],
   },
   // It has no topics and devices. The services of the system are beyond every right.
   scope: async (_visitor, site) => {

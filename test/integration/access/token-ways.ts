@@ -18,9 +18,19 @@ function createToken(site: Site, name: string, own?: object): Promise<{ id: stri
 export const tokenWay: Way = defineWay({
   ...httpCells,
   enter: async (site, name) => {
-    const { devices, publish, subscribe, request, call, follow, view, manage } = rights;
+    const { devices, publish, subscribe, request, call, follow, append, start, view, manage } = rights;
     await site.putAccount(name, { ...all, devices, quotas });
-    const { id, token } = await createToken(site, name, { publish, subscribe, request, call, follow, view, manage });
+    const { id, token } = await createToken(site, name, {
+      publish,
+      subscribe,
+      request,
+      call,
+      follow,
+      append,
+      start,
+      view,
+      manage,
+    });
     return { id, ...toVisitor(name, new Client(site.console.url, { authorization: `Bearer ${token}` })) };
   },
   revoke: async ({ id, name, client }, site) => {
@@ -77,6 +87,8 @@ export const commandWay: Way = defineWay({
     request: ({ may }) => tryEach(names, (one) => may('request', `/ask/${one}`)),
     call: ({ may }) => tryEach(names, (one) => may('call', one, 'who')),
     follow: ({ may }) => tryEach(names, (one) => may('stream', 'read', one, '--until-now')),
+    append: ({ may }) => tryEach(names, (one) => may('stream', 'append', one, '1')),
+    start: ({ name, may }) => tryEach(names, (one) => may('job', 'start', one, name)),
     view: async ({ may }) => [await may('members'), await may('stream', 'ls')],
     manage: async ({ may }) => [await may('device', 'put', 'boiler/b1'), await may('stream', 'remove', 'other')],
   },

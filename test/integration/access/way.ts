@@ -60,6 +60,8 @@ export const noBus = {
     'request',
     'call',
     'follow',
+    'append',
+    'start',
     'view',
     'manage',
   ],

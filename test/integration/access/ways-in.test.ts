@@ -51,6 +51,8 @@ const actions: Record<Action, true> = {
   call: true,
   serve: true,
   follow: true,
+  append: true,
+  start: true,
   view: true,
   manage: true,
   edge: true,
