@@ -5,6 +5,7 @@ import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
 import { answerSchemas, namedSchemas } from './answer-schemas.js';
 import { describeRight } from '../host/operations/operation.js';
+import { isRecord } from '../config/faults.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
 export function describeRoutes(routes: readonly Route[], services: ServicePaths): unknown {
@@ -20,7 +21,7 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
     security: [{ token: [] }, { password: [] }, {}],
     paths,
     components: {
-      schemas: { ...namedSchemas, ...services.schemas, Error: errorSchema },
+      schemas: { ...withNamedVariants({ ...namedSchemas, ...services.schemas }), Error: errorSchema },
       securitySchemes: { token: { type: 'http', scheme: 'bearer' }, password: { type: 'http', scheme: 'basic' } },
     },
   };
@@ -49,6 +50,25 @@ function describeRoute({ method, path, query, body, operation }: Route): unknown
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema) } } : {}),
     responses: { 200: { description: events ?? 'Done', content }, default: error },
   };
+}
+
+/** Gives the objects in each named union schemas of their own. openapi-python-client drops an inline one that contains further objects. */
+function withNamedVariants(schemas: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const named = { ...schemas };
+  for (const [name, schema] of Object.entries(schemas)) {
+    if (!isRecord(schema)) continue;
+    const keyword = 'anyOf' in schema ? 'anyOf' : 'oneOf';
+    const variants = schema[keyword];
+    // The schema of a service may refer to a part of its own variants.
+    if (!Array.isArray(variants) || JSON.stringify(schema).includes(`/${name}/${keyword}/`)) continue;
+    const references = variants.map((variant: unknown, index) => {
+      if (!isRecord(variant) || variant['type'] !== 'object') return variant;
+      named[`${name}Type${index}`] = variant;
+      return { $ref: `#/components/schemas/${name}Type${index}` };
+    });
+    named[name] = { ...schema, [keyword]: references };
+  }
+  return named;
 }
 
 function jsonOf(schema: unknown): unknown {
