@@ -30,7 +30,9 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
   [/^servers\/.*device/, 'apt libcoap3-bin python3-pymodbus python3-serial-asyncio'],
   [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream'],
   [/^(?:servers|downloads)\/deployment/, 'apt prometheus docker-compose systemd'],
-  [/^servers\/thingsboard/, 'apt python3-venv'],
+  [/^servers\/languages/, 'apt golang-go'],
+  [/^servers\/(?:thingsboard|languages)/, 'apt python3-venv'],
+  [/^servers\/languages/, 'pip CLIENTS_PYTHON test/servers/languages/requirements.txt'],
   [/^servers\/thingsboard/, 'pip THINGSBOARD_PYTHON test/servers/thingsboard/requirements.txt'],
 ];
 

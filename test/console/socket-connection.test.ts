@@ -480,6 +480,33 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(users, ['ann', 'ann', undefined]);
   });
 
+  it('keeps the digits of a long integer', () => {
+    const frame = finishNow(SocketFrame.read('{"type":"publish","id":1,"value":[1874512345678901249,17]}'));
+    deepEqual(frame.data('value'), ['1874512345678901249', 17]);
+  });
+
+  it('refuses an option that would have no effect, unless it is null', async () => {
+    const { sent, say } = await subscribed();
+    await say({ type: 'subscribe', id: 2, topic: '/b', group: 'workers' });
+    await say({ type: 'publish', id: 3, topic: '/b', ttlMs: 5 });
+    await say({ type: 'call', id: 4, service: 's', method: 'm', headers: { role: 'admin' } });
+    await say({ type: 'subscribe', id: 5, topic: '/b', group: null });
+    deepEqual(
+      sent.map(({ error }) => error?.code),
+      ['invalid-options', 'invalid-options', 'invalid-options', undefined],
+    );
+  });
+
+  it('passes the trace of a call on', async () => {
+    const { parts, say } = await subscribed();
+    const seen: unknown[] = [];
+    const invoke = async (...given: { headers?: object }[]) => seen.push(given[3]?.headers);
+    Object.assign(parts.node, { rpc: { instances: () => [], invoke } });
+    const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
+    await say({ type: 'call', id: 2, service: 's', method: 'm', headers: { traceparent } });
+    deepEqual(seen, [{ traceparent, 'scalebus-user': 'ann' }]);
+  });
+
   it('limits subscriptions', async () => {
     const { bus, sent, say } = await subscribed();
     await say(...Array.from({ length: 1000 }, (_, index) => ({ type: 'subscribe', id: index + 2, topic: '/b' })));

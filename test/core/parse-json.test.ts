@@ -1,9 +1,19 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { parseJson } from '../../src/core/parse-json.js';
+import { parseJson, withExponents } from '../../src/core/parse-json.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('parseJson', () => {
+  it('reads each number of JavaScript as it was, after withExponents', () => {
+    fc.assert(
+      fc.property(fc.bigInt(-(2n ** 72n), 2n ** 72n), fc.string(), (id, text) => {
+        const value = [Number(id), `${text}" ${id}`, Number(id) / 7];
+        deepEqual(parseJson(withExponents(JSON.stringify(value))), value);
+      }),
+      fuzzRuns(),
+    );
+  });
+
   it('keeps the digits of each integer, and leaves texts and other numbers alone', () => {
     const integer = fc.bigInt(-(2n ** 70n), 2n ** 70n);
     fc.assert(

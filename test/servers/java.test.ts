@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { call, channel, connectRsocket, createNode, defineService, oneWay, type RsocketServer, stream } from 'scalebus';
+import { call, channel, connectRsocket, defineService, oneWay, type RsocketServer, stream } from '../../src/index.js';
 import { quickJava } from '../../bench/harness/java-flags.js';
 import { buildJava, type JavaBuild, startJava } from '../../bench/harness/java.js';
 import type { LineProcess } from '../../bench/harness/line-process.js';
 import { skipBecause } from './needs.js';
+import { startShop } from './languages/shop-cluster.js';
 
 interface Order {
   readonly item: string;
@@ -48,28 +49,41 @@ describe('Java programs', function javaPrograms() {
     assert.equal(await java.readLine(), 'Order[item=jam, count=3]');
   });
 
-  it('with Spring Boot call all four kinds of methods of a node', async function requester() {
+  it('with Spring Boot call all four kinds of methods on another node, with a token', async function requester() {
     const java = start(this, 'test/servers/spring', 'test/servers/spring', 'SpringShop');
-    const node = createNode({ name: 'shop', port: 0, seeds: [], authenticate: async () => 'spring' });
-    running.push(node);
-    await node.start();
+    const cluster = await startShop();
+    running.push(cluster);
     const noted = new Promise((note) => {
-      node.rpc.register(fullShop, {
-        twice,
-        split: ({ count }) => Array.from({ length: count }, () => tea(1)),
-        async *twiceEach(orders) {
-          for await (const order of orders) yield twice(order);
+      cluster.back.rpc.register(
+        fullShop,
+        {
+          twice,
+          split: ({ count }) => Array.from({ length: count }, () => tea(1)),
+          async *twiceEach(orders) {
+            for await (const order of orders) yield twice(order);
+          },
+          note,
         },
-        note,
-      });
+        { id: 'full' },
+      );
     });
+    await cluster.front.rpc.whenAvailable(fullShop);
     await java.readLine();
-    java.writeLine(node.address.split(':')[1] ?? '');
+    java.writeLine(`${cluster.front.address.split(':')[1]} ${cluster.token}`);
     assert.equal(await java.readLine(), 'Order[item=tea, count=4]');
     assert.equal(await java.readLine(), '1000');
     assert.equal(await java.readLine(), '[Order[item=tea, count=4], Order[item=jam, count=10]]');
     assert.match(await java.readLine(), /the count is negative/);
     assert.deepEqual(await noted, { item: 'tea', count: 2 });
+  });
+
+  it('with plain rsocket-java call a service on another node with a token, as languages.md shows', async function plain() {
+    const build = buildJava({ project: 'bench/peers/java/rsocket', files: [] });
+    if ('missing' in build) skipBecause(this, build.missing);
+    const cluster = await startShop();
+    running.push(cluster);
+    const { stdout } = await cluster.run('java', ...quickJava, '-cp', build.classPath, cluster.save('Price.java'));
+    assert.match(stdout, /^\{"cents":350\}$/m);
   });
 
   it('with ScaleCube serve calls and streams, at its defaults and with TCP and JSON', async function scalecube() {

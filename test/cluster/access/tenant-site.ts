@@ -32,6 +32,8 @@ export interface Reply {
 /** A simulated node with a broker and a console. `root`, `admin@acme` and `admin@zeta` have every right. */
 export class TenantSite {
   readonly plant: Plant;
+  /** Further headers of each request. */
+  headers: Readonly<Record<string, string>> = {};
   readonly #app: ConsoleApp;
 
   /** Each of the `others` has a broker too. */
@@ -144,7 +146,7 @@ export class TenantSite {
       method: body === undefined ? 'GET' : 'POST',
       path: `/api/${must(path, 'a path')}`,
       query: new URLSearchParams(query),
-      headers: { host: 'localhost', 'content-type': 'application/json', authorization },
+      headers: { host: 'localhost', 'content-type': 'application/json', authorization, ...this.headers },
       from: '127.0.0.1',
       isSecure: false,
       body: textToBytes(body === undefined ? '' : JSON.stringify(body)),

@@ -76,9 +76,14 @@ describe('encoding in slices', function () {
     const [plain, items] = [createPlainMsgpackCodec(), many(9000, (at) => ({ at: 2 ** 40 + at, id: 'b1' }))];
     for (const by of [plain, foreignJsonCodec]) {
       assert.ok(assertSameBy(by, { items, no: undefined }) >= 3);
-      const wrong = must(by.encodeInSlices?.([{ a: [1, () => 1] }]), 'slices');
-      assert.throws(() => finishNow(wrong), /\[0\]\.a\[1\]: /);
     }
+    const wrong = must(plain.encodeInSlices?.([{ a: [1, () => 1] }]), 'slices');
+    assert.throws(() => finishNow(wrong), /\[0\]\.a\[1\]: /);
+    assertSameBy(foreignJsonCodec, { items, rare: [new Date(5), 7n, Buffer.from('ab'), () => 1] });
+    const cycle: unknown[] = [];
+    cycle.push(cycle);
+    assert.throws(() => foreignJsonCodec.encode(cycle), { code: 'invalid-value' });
+    assert.throws(() => finishNow(must(foreignJsonCodec.encodeInSlices?.(cycle), 'slices')), { code: 'invalid-value' });
     const rare = [new Map([['a', new Set([2 ** 33, 100])]]), new Date(5), 7n, Buffer.from('ab'), undefined];
     assert.equal(Buffer.compare(finishNow(must(plain.encodeInSlices?.(rare), 'slices')), plain.encode(rare)), 0);
   });

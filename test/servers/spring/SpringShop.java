@@ -1,14 +1,19 @@
+import io.netty.buffer.ByteBuf;
+import io.netty.buffer.ByteBufAllocator;
+import io.netty.buffer.ByteBufUtil;
+import io.rsocket.metadata.AuthMetadataCodec;
 import java.util.Scanner;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.messaging.handler.annotation.MessageMapping;
 import org.springframework.messaging.rsocket.RSocketRequester;
 import org.springframework.stereotype.Controller;
+import org.springframework.util.MimeType;
 import org.springframework.util.MimeTypeUtils;
 import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
 
-/** A Spring Boot application. It serves `shop` and prints its port. For each port on its input, it calls `shop` there. */
+/** A Spring Boot application. It serves `shop` and prints its port. For each port and token on its input, it calls `shop` there. */
 @EnableAutoConfiguration
 @Controller
 public class SpringShop {
@@ -44,12 +49,16 @@ public class SpringShop {
             .run();
     System.out.println(context.getEnvironment().getProperty("local.rsocket.server.port"));
     Scanner input = new Scanner(System.in);
-    while (input.hasNextInt()) call(context.getBean(RSocketRequester.Builder.class), input.nextInt());
+    while (input.hasNextInt()) call(context.getBean(RSocketRequester.Builder.class), input.nextInt(), input.next());
     System.exit(0);
   }
 
-  private static void call(RSocketRequester.Builder builder, int port) {
-    RSocketRequester node = builder.dataMimeType(MimeTypeUtils.APPLICATION_JSON).tcp("127.0.0.1", port);
+  private static void call(RSocketRequester.Builder builder, int port, String token) {
+    ByteBuf login = AuthMetadataCodec.encodeBearerMetadata(ByteBufAllocator.DEFAULT, token.toCharArray());
+    RSocketRequester node = builder
+        .dataMimeType(MimeTypeUtils.APPLICATION_JSON)
+        .setupMetadata(ByteBufUtil.getBytes(login), MimeType.valueOf("message/x.rsocket.authentication.v0"))
+        .tcp("127.0.0.1", port);
     Order order = new Order("tea", 2);
     print(node.route("shop.twice").data(order).retrieveMono(Order.class));
     print(node.route("shop.split").data(new Order("tea", 1000)).retrieveFlux(Order.class).limitRate(7).count());
