@@ -78,7 +78,7 @@ describe('Java programs', function javaPrograms() {
   });
 
   it('with plain rsocket-java call a service on another node with a token, as languages.md shows', async function plain() {
-    const build = buildJava({ project: 'bench/peers/java/rsocket', files: [] });
+    const build = builds.get('SpringShop') ?? buildJava({ project: 'test/servers/spring', files: [] });
     if ('missing' in build) skipBecause(this, build.missing);
     const cluster = await startShop();
     running.push(cluster);

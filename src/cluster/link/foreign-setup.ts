@@ -80,11 +80,8 @@ export class ForeignSetup {
     } as const;
     this.#owner.bringUp(link, { ...known, dataType });
     link.acceptSetup();
-    if (watch !== undefined)
-      this.#releaseAtEnd(
-        link,
-        watch(() => link.close('closed', 'the login has ended')),
-      );
+    const unwatch = watch?.(() => link.close('closed', 'the login has ended'));
+    if (unwatch !== undefined) this.#releaseAtEnd(link, unwatch);
   }
 
   #reject(link: RsocketLink, text: string): void {
