@@ -104,6 +104,19 @@ describe('the writes and syncs of three brokers', function () {
     assert.deepEqual([reader.state, reader.payloads], ['connected', numbers(100)]);
   });
 
+  it('include no sync for a repeated subscription, unless it has changed', async () => {
+    const brokers = await startBrokers({}, withCopies(nodes));
+    const { cluster } = brokers;
+    const reader = await connect(brokers, 'a', { clientId: 'reader', filters: ['t'] });
+    await cluster.pass(5000);
+    const isSynced: boolean[] = [];
+    for (const qos of [2, 1, 1] as const) {
+      reader.subscribe(['t'], qos);
+      isSynced.push((await count(cluster, () => cluster.pass(50))).syncs > 0);
+    }
+    assert.deepEqual(isSynced, [false, true, false]);
+  });
+
   it('hold back the acknowledgement of a subscriber for at most 20 ms, at any phase of the tick', async () => {
     const brokers = await startBrokers({}, { data: 'data' });
     const { cluster } = brokers;

@@ -106,6 +106,10 @@ export class SimMqttClient {
     if (!mustWait) this.#send(packet);
   }
 
+  subscribe(filters: readonly string[], qos: QoS): void {
+    this.#send({ cmd: 'subscribe', messageId: 65_000, subscriptions: filters.map((topic) => ({ topic, qos })) });
+  }
+
   #greet(connection: Connection): void {
     const { clean = false, properties, createWill } = this.#options;
     const reader = parser({ ...this.#version });
@@ -160,9 +164,7 @@ export class SimMqttClient {
     }
     this.#options.onAdmitted?.(this);
     if (this.#isSubscribed || filters.length === 0) this.state = 'connected';
-    else {
-      this.#send({ cmd: 'subscribe', messageId: 65_000, subscriptions: filters.map((topic) => ({ topic, qos: 2 })) });
-    }
+    else this.subscribe(filters, 2);
   }
 
   #onPublish(packet: IPublishPacket, messageId: number): void {

@@ -58,6 +58,13 @@ export class SlotSubscriptions {
 
   add(client: SlotClient, session: Session, subscription: PlainSubscription): void {
     const { clientId, record } = client;
+    // Most devices repeat their subscriptions at each login. Only a merge after a partition needs the newer time, and strict slots never merge.
+    if (
+      this.#journal.host.isStrict?.() === true &&
+      isSame(subscription, session.subscriptions.get(subscription.text))
+    ) {
+      return;
+    }
     this.forget(client, subscription.text);
     this.restore(client, session, subscription);
     const value = encode(recordLayouts.subscription, {
@@ -134,6 +141,15 @@ export class SlotSubscriptions {
     this.#journal.host.subscribers.delete(subscription.filter, subscriber);
     this.#removedCount += 1;
   }
+}
+
+function isSame(one: PlainSubscription, other: PlainSubscription | undefined): boolean {
+  return (
+    one.qos === other?.qos &&
+    one.id === other.id &&
+    one.noLocal === other.noLocal &&
+    one.retainAsPublished === other.retainAsPublished
+  );
 }
 
 function toMember({ clientId, record }: SlotClient, subscription: PlainSubscription): SharedMember {
