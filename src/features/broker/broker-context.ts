@@ -5,6 +5,7 @@ import type { Latency } from '../../io/metrics/latency.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { Properties } from '../../io/mqtt/machine/packets.js';
 import type { ClientGate } from './access/client-gate.js';
+import type { LoginQueue } from './admission/login-queue.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
@@ -30,6 +31,7 @@ export interface BrokerContext {
   readonly packetBytesMax: number;
   /** Says who a client is and what it may do. */
   readonly gate: ClientGate;
+  readonly logins: LoginQueue;
   readonly users: UserQuotas;
   /** That of the client's listener. */
   readonly mountPoint?: string | undefined;

@@ -21,6 +21,8 @@ export const brokerMetrics = {
     acknowledgementBuckets,
   ),
   clients: declareGauge('scalebus_mqtt_clients', 'Connected clients of the MQTT broker'),
+  loginsWaiting: declareGauge('scalebus_mqtt_logins_waiting', 'Clients that admission control keeps waiting'),
+  loginWait: declareGauge('scalebus_mqtt_login_wait_seconds', 'How long the oldest of these clients has waited'),
   sessions: declareGauge('scalebus_mqtt_sessions', 'Sessions that this node owns, also those whose client is away'),
   sessionsAway: declareGauge('scalebus_mqtt_sessions_away', 'Sessions whose client is away'),
   subscriptions: declareGauge('scalebus_mqtt_subscriptions', 'Subscriptions of all sessions'),

@@ -14,6 +14,7 @@ import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqt
 import type { Placement } from '../../state/placement/api.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { ClientGate } from './access/client-gate.js';
+import { LoginQueue } from './admission/login-queue.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
@@ -69,6 +70,7 @@ export interface BrokerDeps {
 export class Broker implements PacketOwner {
   readonly counters: BrokerCounters;
   readonly admin: BrokerAdmin;
+  readonly logins: LoginQueue;
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
@@ -78,6 +80,7 @@ export class Broker implements PacketOwner {
   readonly #closed: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
+  readonly #endCheck: () => void;
   #stopping: Promise<void> | undefined;
   #clearLate: (() => void) | undefined;
   #endLate: (() => void) | undefined;
@@ -87,6 +90,8 @@ export class Broker implements PacketOwner {
     this.counters = deps.counters;
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
+    this.logins = new LoginQueue(clock);
+    this.#endCheck = deps.concerns.addCheck(() => this.logins.findConcerns());
     this.#keeping = toSessionKeeping(limits, deps.copies);
     const users =
       deps.users ??
@@ -200,6 +205,7 @@ export class Broker implements PacketOwner {
   /** Hands the sessions over, disconnects every client and stops. Idempotent. */
   stop(): Promise<void> {
     this.#sysTopics.stop();
+    this.#endCheck();
     this.#endLate?.();
     this.#parts.sessions.endWaits();
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context));
@@ -245,6 +251,7 @@ export class Broker implements PacketOwner {
       traffic: { bytesIn: 0, bytesOut: 0, payloadIn: 0, payloadOut: 0 },
       packetBytesMax,
       gate: this.#deps.gate,
+      logins: this.logins,
       users,
       devices: this.#deps.devices,
       unfinished: new Set(),

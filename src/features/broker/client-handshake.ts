@@ -9,6 +9,7 @@ import type { Admitted, Verdict } from './access/admitted.js';
 import type { AskedRights } from './access/asked-rights.js';
 import { AskingConnection } from './access/asking-connection.js';
 import { MessageThrottle } from './access/message-throttle.js';
+import type { PendingLogin } from './admission/login-queue.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
@@ -38,6 +39,7 @@ export class ClientHandshake implements PacketHandlers {
   #clientId = '';
   #willPairs: PackedPairs | undefined;
   #mount: TopicMount | undefined;
+  #login: PendingLogin | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
   /** Stands before a client whose rights an authorizer gives, or whose login has a rate. */
@@ -104,6 +106,7 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #end(): void {
+    if (this.#login !== undefined) this.#context.logins.cancel(this.#login);
     const client = this.#client;
     if (client === undefined) this.#abandon?.();
     else {
@@ -136,11 +139,20 @@ export class ClientHandshake implements PacketHandlers {
     // Rights can name the client id, so it is drawn first.
     this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : toOwnClientId(connect);
     const attempt = { clientId: this.#clientId, user, password, remote, certificate };
-    this.#context.gate.throttle(attempt, () => this.#authenticate(connect, attempt));
+    this.#context.gate.throttle(attempt, () => {
+      if (this.#connection.closed) return;
+      this.#login = { remote, begin: () => this.#authenticate(connect, attempt) };
+      this.#context.logins.add(this.#login);
+    });
+  }
+
+  #endLogin(isAdmitted = false): void {
+    if (this.#login !== undefined) this.#context.logins.end(this.#login, isAdmitted);
+    this.#login = undefined;
   }
 
   #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
-    if (this.#connection.closed) return;
+    if (this.#connection.closed) return this.#endLogin();
     if (connect.properties.authMethod !== undefined) {
       this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
       return;
@@ -161,6 +173,8 @@ export class ClientHandshake implements PacketHandlers {
       method,
       ask,
       send: (packet) => {
+        // The client decides when it answers, so it must not keep its place.
+        this.#endLogin();
         connection.send(packet);
         connection.proceed();
       },
@@ -195,7 +209,7 @@ export class ClientHandshake implements PacketHandlers {
 
   #decide(connect: ConnectPacket, admission: Verdict, told: Properties): void {
     // It may have gone while somebody was asked: then it must not take the session of a connected client.
-    if (this.#connection.closed) return;
+    if (this.#connection.closed) return this.#endLogin();
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
     else if (claimsTenant(connect, this.#clientId, admission)) {
       this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
@@ -222,7 +236,7 @@ export class ClientHandshake implements PacketHandlers {
     if (earlier !== undefined) earlier.#asking?.endWait();
     if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, told);
     const admitLater = (): void => {
-      if (this.#connection.closed) return;
+      if (this.#connection.closed) return this.#endLogin();
       (earlier.#asking ?? earlier.#connection).dropBacklog();
       this.#admit(connect, admitted, told);
     };
@@ -290,6 +304,7 @@ export class ClientHandshake implements PacketHandlers {
       asked,
     };
     this.#abandon = context.openSession(client, wish, (opened) => {
+      this.#endLogin(typeof opened !== 'number');
       if (connection.closed) return false;
       if (typeof opened === 'number') {
         this.#refuse(connect, opened, 'its session cannot be opened');
@@ -383,6 +398,7 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #refuse(client: RefusedClient, code: number, why: string): void {
+    this.#endLogin();
     const { counters, log } = this.#context;
     const { level, clientId, properties } = client;
     const facts = { clientId: clientId.slice(0, 200), remote: this.#connection.remote, reason: why };

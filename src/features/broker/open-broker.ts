@@ -90,7 +90,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     isAlone: () => isAlone,
   });
   made = broker;
-  const metrics = showBroker(plan);
+  const metrics = showBroker(plan, broker);
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
   onStop(async () => void (await Promise.all(listeners.map(({ stop }) => stop()))));
@@ -107,7 +107,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   await broker.whenReady();
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.behind(must(gates[index], 'a gate for each listener'), listener.mountPoint);
-    const open = await openListener(listener, { parts, settings, files, owner, packetBytesMax });
+    const open = await openListener(listener, { parts, settings, files, owner, logins: broker.logins, packetBytesMax });
     listeners.push(open);
     onStop(showBrokerListener(plan, listener, open.address));
   }
@@ -151,13 +151,15 @@ async function openDevices(
   return devices;
 }
 
-function showBroker({ node, counters }: BrokerPlan): CounterMetrics {
+function showBroker({ node, counters }: BrokerPlan, { logins }: Broker): CounterMetrics {
   return new CounterMetrics(node.parts, () => {
     const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...others } = counters;
     const { delayed, delayedBytes: _delayedBytes, ...events } = others;
     return [
       brokerMetrics.events.reading(events),
       brokerMetrics.clients.reading(clients),
+      brokerMetrics.loginsWaiting.reading(logins.waitingCount),
+      brokerMetrics.loginWait.reading(logins.waitMs / 1000),
       brokerMetrics.sessions.reading(sessions),
       brokerMetrics.subscriptions.reading(subscriptions),
       brokerMetrics.delayed.reading(delayed),

@@ -10,6 +10,8 @@ import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 import { TlsLayer } from '../../io/transport/tls-layer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { HostParts } from '../../host/host-parts.js';
+import { createAdmissionLayer } from './admission/admission-layer.js';
+import type { LoginQueue } from './admission/login-queue.js';
 import type { BrokerListener, BrokerSettings } from './broker-settings.js';
 import { listenerToUrl, type MqttTls } from './listener-options.js';
 import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
@@ -23,6 +25,7 @@ export interface ListenerDeps {
   readonly settings: BrokerSettings;
   readonly files: WatchedFiles;
   readonly owner: PacketOwner;
+  readonly logins: LoginQueue;
   readonly packetBytesMax: number;
 }
 
@@ -97,7 +100,9 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
       ),
     );
   }
-  if (tls !== undefined) layers.push(await createTlsLayer(tls, deps));
+  if (tls !== undefined) {
+    layers.push(createAdmissionLayer(deps.parts.clock, deps.logins), await createTlsLayer(tls, deps));
+  }
   if (!scheme.startsWith('ws')) return layers;
   const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.js');
   // Any page that a person opens can reach a loopback address.

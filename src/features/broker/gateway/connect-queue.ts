@@ -1,4 +1,5 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../../core/clock.js';
+import { OverloadQueue } from '../../../core/collections/overload-queue.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 
@@ -10,7 +11,7 @@ export class ConnectQueue {
   readonly #clock: Clock;
   readonly #waitMaxMs: number;
   readonly #onExpired: (connection: Connection) => void;
-  readonly #waiting = new Map<Connection, MonotonicMs>();
+  readonly #waiting = new OverloadQueue<Connection>();
   #cancelTimer: CancelTimer | undefined;
 
   /** `onExpired` is called for each connection that has waited too long. */
@@ -25,7 +26,7 @@ export class ConnectQueue {
   }
 
   add(connection: Connection): void {
-    this.#waiting.set(connection, after(this.#clock.now(), this.#waitMaxMs));
+    this.#waiting.add(connection, this.#clock.now());
     if (this.#waiting.size === 1) this.#watch();
   }
 
@@ -36,26 +37,27 @@ export class ConnectQueue {
     return wasWaiting;
   }
 
-  /** Removes and returns the oldest connection; `undefined` if the queue is empty. */
+  /** Removes and returns the next connection; `undefined` if the queue is empty. */
   take(): Connection | undefined {
-    const [first] = this.#waiting.keys();
-    if (first !== undefined) this.delete(first);
-    return first;
+    const next = this.#waiting.take(this.#clock.now());
+    if (this.#waiting.size === 0) this.#cancelTimer?.();
+    return next;
   }
 
   /** One timer, for the oldest connection. */
   #watch(): void {
     this.#cancelTimer?.();
-    const [first] = this.#waiting.values();
-    if (first !== undefined) this.#cancelTimer = whenOverdue(this.#clock, first, this.#expire);
+    const { oldest } = this.#waiting;
+    if (oldest === undefined) return;
+    this.#cancelTimer = whenOverdue(this.#clock, toMonotonicMs(oldest.sinceMs + this.#waitMaxMs), this.#expire);
   }
 
   readonly #expire = (): void => {
     const now = this.#clock.now();
-    for (const [connection, until] of this.#waiting) {
-      if (until > now) break;
-      this.#waiting.delete(connection);
-      this.#onExpired(connection);
+    for (let { oldest } = this.#waiting; oldest !== undefined; { oldest } = this.#waiting) {
+      if (oldest.sinceMs + this.#waitMaxMs > now) break;
+      this.#waiting.delete(oldest.item);
+      this.#onExpired(oldest.item);
     }
     this.#watch();
   };

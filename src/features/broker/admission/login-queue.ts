@@ -1,0 +1,139 @@
+import type { Clock } from '../../../core/clock.js';
+import { OverloadQueue, standingMs } from '../../../core/collections/overload-queue.js';
+import { remoteToSource } from '../../../core/ip-range.js';
+import { Alarm } from '../../../core/time/alarm.js';
+import type { Concern } from '../../../host/concerns.js';
+import { LoginLimit } from '../machine/login-limit.js';
+
+/** A client whose CONNECT has arrived. A silent connection is none, so it takes no place. */
+export interface PendingLogin {
+  readonly remote: string;
+  readonly begin: () => void;
+}
+
+/** Keeps a turn of the event loop short, because Node accepts only one connection in each. */
+const beginsPerTurn = 64;
+/** While the oldest login is overdue, it loses its place this often. The next login then shows whether it is stuck, or all are slow. */
+const probeMs = 250;
+/** Further waiting logins of one address go to the second queue. */
+const fewPerSource = 4;
+/** After this time without a waiting login, the measurements of the last overload are out of date. */
+const forgetMs = 10_000;
+
+/** Admission control: begins only as many logins as the cluster finishes in time. See docs/decisions/0130-admission-control.md. */
+export class LoginQueue {
+  readonly #clock: Clock;
+  readonly #alarm: Alarm;
+  /** When each began, the oldest first. */
+  readonly #running = new Map<PendingLogin, number>();
+  /** The two queues take turns, so that an address with very many logins cannot keep the others out. */
+  readonly #ofFew = new OverloadQueue<PendingLogin>();
+  readonly #ofMany = new OverloadQueue<PendingLogin>();
+  readonly #waitingBySource = new Map<string, number>();
+  #limit = new LoginLimit();
+  #waitedMs = Infinity;
+  /** The start of the newest login that has succeeded in time. */
+  #quickMs = -Infinity;
+  #probedMs = -Infinity;
+  #isTurnOfFew = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#alarm = new Alarm(clock, () => this.#proceed());
+  }
+
+  get waitingCount(): number {
+    return this.#ofFew.size + this.#ofMany.size;
+  }
+
+  /** For how long the oldest login has waited. */
+  get waitMs(): number {
+    const now = this.#clock.now();
+    return now - Math.min(this.#ofFew.oldest?.sinceMs ?? now, this.#ofMany.oldest?.sinceMs ?? now);
+  }
+
+  /** Enough logins wait to fill all places again, so work that only prepares more of them can wait too. */
+  get isCrowded(): boolean {
+    return this.waitingCount >= this.#limit.limit;
+  }
+
+  /** Begins the login now or later. The caller MUST call `cancel` when the connection closes, and `end` when the work is over. */
+  add(login: PendingLogin): void {
+    const now = this.#clock.now();
+    if (this.waitingCount === 0) {
+      if (now - this.#waitedMs > forgetMs) [this.#limit, this.#waitedMs] = [new LoginLimit(), Infinity];
+      if (this.#running.size < this.#limit.limit) return this.#begin(login);
+    }
+    (this.#countWaiting(login, 1) > fewPerSource ? this.#ofMany : this.#ofFew).add(login, now);
+    this.#plan();
+  }
+
+  /** The client has gone. A login that has begun keeps its place, because the check of its password goes on. */
+  cancel(login: PendingLogin): void {
+    if (this.#ofFew.delete(login) || this.#ofMany.delete(login)) this.#countWaiting(login, -1);
+  }
+
+  /** Frees the place of a login. Only an admitted one has done all the work, so only its duration counts. Idempotent. */
+  end(login: PendingLogin, isAdmitted: boolean): void {
+    const beganMs = this.#running.get(login);
+    if (beganMs === undefined) return;
+    this.#running.delete(login);
+    const now = this.#clock.now();
+    if (isAdmitted && now < beganMs + this.#limit.overdueMs) this.#quickMs = Math.max(this.#quickMs, beganMs);
+    if (this.waitingCount === 0) this.#limit.pause();
+    else if (isAdmitted) this.#limit.measure(beganMs, now);
+    this.#plan();
+  }
+
+  /** The warning for `status` and the console, while logins queue up. */
+  findConcerns(): readonly Concern[] {
+    if (this.waitMs <= standingMs) return [];
+    const message = `${this.waitingCount} clients wait to log in, the oldest for ${Math.round(this.waitMs / 1000)} s.`;
+    const remedy =
+      'This passes by itself when a fleet reconnects. If it lasts, check the CPU load and any authentication server, or add nodes.';
+    return [{ kind: 'at-risk', subject: 'MQTT logins', message, remedy }];
+  }
+
+  #begin(login: PendingLogin): void {
+    this.#running.set(login, this.#clock.now());
+    login.begin();
+  }
+
+  #countWaiting({ remote }: PendingLogin, change: 1 | -1): number {
+    const source = remoteToSource(remote);
+    const count = (this.#waitingBySource.get(source) ?? 0) + change;
+    if (count === 0) this.#waitingBySource.delete(source);
+    else this.#waitingBySource.set(source, count);
+    this.#waitedMs = this.#clock.now();
+    return count;
+  }
+
+  #plan(): void {
+    if (this.waitingCount === 0) return;
+    if (this.#running.size < this.#limit.limit) return this.#alarm.set(this.#clock.now());
+    const [oldestMs = 0] = this.#running.values();
+    this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
+  }
+
+  #proceed(): void {
+    if (this.waitingCount === 0) return;
+    const now = this.#clock.now();
+    // An overdue login that a later one has overtaken is stuck, as when the node of its session has failed. It goes on without a place.
+    for (const [login, beganMs] of this.#running) {
+      if (now < beganMs + this.#limit.overdueMs) break;
+      if (beganMs >= this.#quickMs) {
+        if (now < this.#probedMs + probeMs) break;
+        this.#probedMs = now;
+      }
+      this.#running.delete(login);
+    }
+    for (let count = 0; count < beginsPerTurn && this.#running.size < this.#limit.limit; count += 1) {
+      this.#isTurnOfFew = this.#ofMany.size === 0 || (this.#ofFew.size > 0 && !this.#isTurnOfFew);
+      const login = (this.#isTurnOfFew ? this.#ofFew : this.#ofMany).take(now);
+      if (login === undefined) break;
+      this.#countWaiting(login, -1);
+      this.#begin(login);
+    }
+    this.#plan();
+  }
+}

@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { PassThrough } from 'node:stream';
+import { after } from '../../../../src/core/clock.js';
+import { createAdmissionLayer } from '../../../../src/features/broker/admission/admission-layer.js';
+import { LoginQueue } from '../../../../src/features/broker/admission/login-queue.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+/** Clients that give up after `timeoutMs`, and a server that works on one login at a time, for `costMs`. */
+class Rig {
+  readonly clock = new Simulator({ seed: 1 });
+  readonly queue = new LoginQueue(this.clock);
+  readonly admitted: string[] = [];
+  begunCount = 0;
+  costMs = 0;
+  latencyMs = 5;
+  timeoutMs = 10_000;
+  #freeMs = 0;
+
+  connect(remote = '10.0.0.1:1', isStuck = false): void {
+    const { clock, queue } = this;
+    const untilMs = after(clock.now(), this.timeoutMs);
+    const finish = (): void => {
+      if (clock.now() < untilMs) this.admitted.push(remote);
+      queue.end(login, true);
+    };
+    const begin = (): void => {
+      this.begunCount += 1;
+      if (isStuck) return;
+      this.#freeMs = Math.max(this.#freeMs, clock.now()) + this.costMs;
+      clock.setTimer(after(clock.now(), this.#freeMs - clock.now() + this.latencyMs), finish);
+    };
+    const login = { remote, begin };
+    clock.setTimer(untilMs, () => queue.cancel(login));
+    queue.add(login);
+  }
+
+  /** Returns the logins a second that have succeeded meanwhile. */
+  offer(perSecond: number, seconds: number): number {
+    const before = this.admitted.length;
+    for (let count = 0; count < perSecond * seconds; count += 1) {
+      this.connect();
+      this.clock.run(1000 / perSecond);
+    }
+    return (this.admitted.length - before) / seconds;
+  }
+}
+
+describe('the queue of logins', () => {
+  it('begins the logins of an idle node at once, without a timer', () => {
+    const clock = new Simulator({ seed: 1 });
+    const queue = new LoginQueue(clock);
+    let begunCount = 0;
+    for (let at = 0; at < 100; at += 1) queue.add({ remote: '10.0.0.1:1', begin: () => void (begunCount += 1) });
+    assert.deepEqual([begunCount, clock.pendingCount], [100, 0]);
+  });
+
+  for (const [capacity, timeoutMs] of [
+    [20, 10_000],
+    [200, 10_000],
+    [200, 3000],
+  ] as const) {
+    it(`keeps a capacity of ${capacity} a second at ten times that load, with clients that wait ${timeoutMs} ms`, () => {
+      const rig = Object.assign(new Rig(), { costMs: 1000 / capacity, timeoutMs });
+      const rates = [rig.offer(10 * capacity, 20), rig.offer(10 * capacity, 20)];
+      assert.ok(
+        rates.every((rate) => rate >= 0.9 * capacity),
+        `${rates.join(' and ')} logins a second`,
+      );
+    });
+  }
+
+  it('lets the logins of a slow authentication server run in parallel', () => {
+    const rig = Object.assign(new Rig(), { latencyMs: 1500 });
+    for (let at = 0; at < 2000; at += 1) rig.connect();
+    rig.clock.run(10_000);
+    assert.equal(rig.admitted.length, 2000);
+  });
+
+  it('finds its rate again after an authentication server has become slow', () => {
+    const rig = Object.assign(new Rig(), { costMs: 5 });
+    rig.offer(400, 5);
+    rig.latencyMs = 1500;
+    rig.offer(400, 40);
+    const rate = rig.offer(400, 10);
+    assert.ok(rate >= 180, `${rate} logins a second`);
+  });
+
+  it('keeps its limit between bursts', () => {
+    const rig = Object.assign(new Rig(), { costMs: 1, latencyMs: 100 });
+    for (let burst = 1; burst <= 10; burst += 1) {
+      for (let at = 0; at < 300; at += 1) rig.connect();
+      rig.clock.run(600);
+      assert.equal(rig.admitted.length, burst * 300);
+      rig.clock.run(5000);
+    }
+  });
+
+  it('gives the places of stuck logins to others', () => {
+    const rig = new Rig();
+    for (let at = 0; at < 300; at += 1) rig.connect('10.0.0.1:1', true);
+    rig.connect('10.0.0.2:1');
+    rig.clock.run(5000);
+    assert.deepEqual(rig.admitted, ['10.0.0.2:1']);
+  });
+
+  it('admits the clients of other addresses while one address floods it', () => {
+    const rig = Object.assign(new Rig(), { costMs: 10 });
+    rig.offer(1000, 5);
+    for (let at = 0; at < 50; at += 1) rig.connect(`10.0.1.${at}:1`);
+    rig.offer(1000, 5);
+    assert.equal(rig.admitted.filter((remote) => remote.startsWith('10.0.1.')).length, 50);
+  });
+
+  it('begins no login of a client that has gone', () => {
+    const rig = Object.assign(new Rig(), { latencyMs: 1000 });
+    while (rig.queue.waitingCount === 0) rig.connect();
+    const expected = rig.begunCount + 1;
+    rig.timeoutMs = 100;
+    rig.connect();
+    rig.clock.run(10_000);
+    assert.deepEqual([rig.begunCount, rig.queue.waitingCount], [expected, 0]);
+  });
+
+  it('warns while logins queue up', () => {
+    const rig = Object.assign(new Rig(), { costMs: 10 });
+    rig.offer(500, 5);
+    assert.match(rig.queue.findConcerns()[0]?.message ?? '', /^\d+ clients wait to log in, the oldest for \d s/);
+    rig.clock.run(10_000);
+    assert.deepEqual(rig.queue.findConcerns(), []);
+  });
+
+  it('holds TLS handshakes back while it is crowded, and forgets connections that close', () => {
+    const clock = new Simulator({ seed: 1 });
+    const logins = { isCrowded: false };
+    const layer = createAdmissionLayer(clock, logins);
+    const passed: string[] = [];
+    const arrive = (remote: string): PassThrough => {
+      const stream = new PassThrough();
+      layer(
+        { stream, remote, certificate: undefined },
+        { pass: () => passed.push(remote), refuse: (why) => assert.fail(why) },
+      );
+      return stream;
+    };
+    arrive('first');
+    logins.isCrowded = true;
+    arrive('old');
+    arrive('gone').emit('close');
+    clock.run(2000);
+    arrive('new');
+    assert.deepEqual(passed, ['first']);
+    logins.isCrowded = false;
+    clock.run(100);
+    assert.deepEqual(passed, ['first', 'new', 'old']);
+  });
+});
