@@ -1,4 +1,6 @@
 import { must } from '../../core/assert.js';
+import { standingMs } from '../../core/collections/overload-queue.js';
+import { uptimeOf } from '../devices/api/uptime.js';
 import type { ClientGate } from './access/client-gate.js';
 import { followLabelChanges } from './access/follow-label-changes.js';
 import { openGates } from './access/open-gates.js';
@@ -100,6 +102,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   runningBrokersOf(node).add(broker);
   onStop(() => void runningBrokersOf(node).delete(broker));
   onStop(parts.access.whenTenants(() => broker.followTenants()));
+  onStop(uptimeOf(node).addOverloadCheck(() => broker.logins.waitMs > standingMs));
   onStop(followLabelChanges(parts, broker));
   onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
   // The ports close first, so that clients and load balancers turn to another node.
