@@ -116,11 +116,12 @@ export async function startParts(
     const shared = { links, membership, clock, logger, metrics };
     const tables = new SharedTables(shared);
     const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
+    const forClients = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
     const tags = { ...environment.hostTags, ...options.tags };
     const opened = openTables(tables, membership, options.tags);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
     const rpc = new NodeRpc(
-      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, accounts, usage, tags, readHeapLimit },
+      { ...shared, tables, random: random.fork('rpc'), codec, ...forClients, usage, tags, readHeapLimit },
       options.rpc,
       options.context || options.middleware.length > 0 ? options.middleware : undefined,
     );

@@ -78,6 +78,8 @@ export interface NodeRpcDeps {
   readonly foreignCodecs: readonly Codec[];
   /** Without them, RSocket clients that act as accounts may call nothing, and the calls of edges are not counted. */
   readonly accounts?: LinkAccounts;
+  /** See the node option `rsocketForwarding`. */
+  readonly forwardsClients?: boolean | undefined;
   /** Counts what handlers hold for callers that have gone, and for logins that read their items. @defaultValue nothing is counted */
   readonly usage?: ServingContext['usage'];
   /** How the metadata of calls is written. @defaultValue as between nodes */
@@ -158,13 +160,11 @@ export class NodeRpc implements RpcManager, Startable {
       },
       threw: ({ service, name: method }, error) => logHandlerBug(logger, { service, method }, error),
     };
-    const { foreignCodecs, accounts } = deps;
+    const { foreignCodecs, accounts, forwardsClients } = deps;
     const values = new LinkValues(codec, deps.readHeapLimit);
     const forward: RpcServerDeps['findForwarder'] = (route) => findForwarder(this.#clients, route, deps.usage);
-    this.#server = new RpcServer(
-      { links, codec, values, foreignCodecs, accounts, shared: this.#serving, origin, findForwarder: forward },
-      this.#options,
-    );
+    const forClients = { foreignCodecs, accounts, forwardsClients, findForwarder: forward };
+    this.#server = new RpcServer({ links, codec, values, shared: this.#serving, origin, ...forClients }, this.#options);
     this.#calling = {
       clock,
       turn,

@@ -20,6 +20,7 @@ export function withRsocketLogins(options: ResolvedNodeOptions, getHost: () => F
   }
   return {
     ...options,
+    rsocketForwarding: options.rsocketForwarding ?? true,
     logIn: async (client) => {
       const host = getHost();
       const logins = host.state === 'running' ? host.find(rsocketLogins) : undefined;

@@ -208,6 +208,11 @@ export const memberFields = fields({
    * @defaultValue all of them are refused
    */
   authenticate: callback<RsocketAuthenticator | RsocketAccountAuthenticator>(),
+  /**
+   * Whether this node forwards the calls of RSocket clients to services on other nodes.
+   * @defaultValue with `rsocketAccounts`, for all clients; with `authenticate`, only for accounts whose `call` has `*`
+   */
+  rsocketForwarding: boolean(),
   /** The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower and refuses values above 16 MiB. */
   engine: choice(['scalebus', 'rsocket-js'], { usual: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
   /** Short texts that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */

@@ -17,6 +17,7 @@ import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 import { createNode } from '../../../src/node/create-node.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { key, TenantSite } from '../../cluster/access/tenant-site.js';
 import { fuzzRuns, mutated } from '../../fuzz-runs.js';
 
@@ -53,7 +54,11 @@ const seen: unknown[] = [];
 async function startSite(): Promise<void> {
   site = await TenantSite.start();
   await site.plant.add('b', { rsocketAccounts: true });
-  await site.plant.add('c', { authenticate: async () => 'trusted', rpc: { serverInterceptors: [guard] } });
+  await site.plant.add('c', {
+    authenticate: async () => 'trusted',
+    rsocketForwarding: true,
+    rpc: { serverInterceptors: [guard] },
+  });
   site.node.rpc.register(shop, {
     who: (_input, { caller, headers }) => [caller, headers],
     row: (id) => ({ id, at: new Date(0), sum: 2n ** 63n }),
@@ -205,6 +210,28 @@ describe('an RSocket client at a node without the service and without a console'
     });
     assert.equal(await ask(link, 'shop.order', '{"lines":[{"item":"tea","note":null}]}'), '{"lines":[{"item":"tea"}]}');
   });
+});
+
+describe('the boundary of an RSocket client', () => {
+  before(startSite);
+
+  const accounts = { few: { password: key, call: ['shop'] }, all: { password: key, call: ['*'] } };
+  const cases: readonly (readonly [string, NodeOptions, boolean])[] = [
+    ['a name from the hook', { authenticate: async () => 'java' }, false],
+    ['an account with named services', { authenticate: async () => ({ account: 'few' }) }, false],
+    ['an account with all services', { authenticate: async () => ({ account: 'all' }) }, true],
+    ['rsocketForwarding on', { authenticate: async () => ({ account: 'few' }), rsocketForwarding: true }, true],
+    ['rsocketForwarding off', { authenticate: async () => ({ account: 'all' }), rsocketForwarding: false }, false],
+    ['rsocketAccounts', { rsocketAccounts: true }, true],
+  ];
+  for (const [index, [what, options, isForwarded]] of cases.entries()) {
+    it(`is ${isForwarded ? 'the cluster' : 'its node'} with ${what}`, async () => {
+      await site.plant.add(`n${index}`, { accounts, ...options });
+      await site.plant.pass(3000);
+      const answer = await ask(await connect(simple('few'), `n${index}`), 'shop.guarded');
+      assert.match(answer, isForwarded ? /^"reached"$/ : /not served here/);
+    });
+  }
 });
 
 describe('the credentials in composite metadata', () => {

@@ -58,6 +58,11 @@ export class LinkAccounts {
     this.#access.principalOf(account).require('call', service);
   }
 
+  /** Says whether the permission `call` of the account has `*`. */
+  mayCallAll(account: string): boolean {
+    return this.#access.principalOf(account).allows('call', '*');
+  }
+
   /** Counts a call, which MUST be ended. Throws `overloaded`. */
   openCall(account: string, callsMax: number, headers: CallHead['headers'] = {}): AccountCall {
     const count = this.#callCounts.get(account) ?? 0;

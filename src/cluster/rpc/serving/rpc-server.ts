@@ -43,6 +43,8 @@ export interface RpcServerDeps {
   readonly accounts?: LinkAccounts | undefined;
   readonly shared: ServingContext;
   readonly origin: ErrorOrigin;
+  /** See the node option `rsocketForwarding`. */
+  readonly forwardsClients: boolean | undefined;
   readonly findForwarder: (route: Route) => ServedMethod | undefined;
 }
 
@@ -171,7 +173,7 @@ export class RpcServer {
       accounts.require(account, request.route.service);
       stream.link.peer.requireCall?.(request.route.service);
       counted = accounts.openCall(account, this.#accountCallsMax, request.headers);
-      const method = this.#findForClient(request, kindOf[interaction]);
+      const method = this.#findForClient(request, kindOf[interaction], accounts.mayCallAll(account));
       if (method instanceof ClusterError) throw method;
       counted.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
@@ -298,17 +300,16 @@ export class RpcServer {
     return found;
   }
 
-  /** An RSocket client knows only this node, so it also gets the methods of the others. */
-  #findForClient(request: ForeignCall, kind: MethodKind): ServedMethod | ClusterError {
+  /** An RSocket client knows only this node, so it also gets the methods of the others, unless this node is its boundary. */
+  #findForClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
     if (refusal !== undefined) return refusal;
     const own = this.#findOwn(route);
+    if (!(own instanceof ClusterError)) return checkKind(withOptionalNulls(own), kind);
+    if (!(this.#deps.forwardsClients ?? mayCallAll)) return own;
     try {
-      return checkKind(
-        own instanceof ClusterError ? (this.#deps.findForwarder(route) ?? own) : withOptionalNulls(own),
-        kind,
-      );
+      return checkKind(this.#deps.findForwarder(route) ?? own, kind);
     } catch (error) {
       return ClusterError.from(error, 'not-found');
     }
