@@ -15,6 +15,11 @@ export function plainData(): StandardSchemaV1 {
   return { '~standard': { version: 1, vendor: 'scalebus', validate } };
 }
 
+/** Says whether `plainData` has made a schema. */
+export function isPlainDataSchema(schema: StandardSchemaV1 | undefined): boolean {
+  return schema?.['~standard'].validate === validate;
+}
+
 function validate(value: unknown): StandardSchemaV1.Result<unknown> {
   try {
     return { value: toEncodable(value) };

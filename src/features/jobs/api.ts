@@ -23,7 +23,7 @@ export interface JobRun<Input = unknown> {
   readonly condition: RegistryCondition;
 }
 
-/** Does the work. What it returns is kept, up to 16 KiB. Without an `output` schema it is kept as JSON, apart from registered classes. */
+/** Does the work. What it returns is kept, up to 16 KiB. Unless `output` is `plainData()`, it is kept as JSON, apart from registered classes. */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
 
 /** What `start` needs. */

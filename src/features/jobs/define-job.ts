@@ -12,7 +12,7 @@ type Schema<In, Out> = AnySchema & {
 export interface JobSchemas<Input, Result, Parsed, Returned> {
   /** Checked by `start`, and again before each attempt. The handler gets what the schema returns. @defaultValue no check */
   readonly input?: Schema<Input, Parsed>;
-  /** Checks what the handler returns. What the schema returns is kept with its types, such as `Date`. @defaultValue no check */
+  /** Checks what the handler returns. What the schema returns is kept as JSON; only `plainData()` keeps types such as `Date`. @defaultValue no check */
   readonly output?: Schema<Returned, Result>;
 }
 

@@ -1,6 +1,7 @@
 import { toTexts } from '../../cluster/rpc/context-meta.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { checkValue } from '../../cluster/rpc/serving/schema-check.js';
+import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
 import { after } from '../../core/clock.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { thrownToFields } from '../../core/handler-bugs.js';
@@ -153,7 +154,7 @@ export class JobAttempt {
 
   #keep(result: unknown): readonly RegistryWrite[] {
     try {
-      const { json, packed } = resultToJobValue(result, this.#job.output !== undefined);
+      const { json, packed } = resultToJobValue(result, isPlainDataSchema(this.#job.output));
       return this.#end({ state: 'done', result: json, packed });
     } catch (error) {
       this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#describe(error));

@@ -1,5 +1,4 @@
 import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
-import { findDataFault } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { findJsonFault } from '../../core/json-data.js';
 import { toJson } from '../../core/plain-json.js';
@@ -35,21 +34,30 @@ export function toJobValue(what: string, value: unknown): JobValue {
   return { json, packed: bytesToBase64(bytes) };
 }
 
-/** Programs rely on results being JSON, with strings for dates. So only a schema or a registration keeps a type. Throws if it cannot be kept. */
-export function resultToJobValue(result: unknown, hasSchema: boolean): JobValue {
-  if (hasSchema && findDataFault(result, encodeInstance) === undefined) return toJobValue('the result', result);
+/** Programs rely on results being JSON, with strings for dates. So only `plainData` or a registration keeps a type. Throws if it cannot be kept. */
+export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue {
+  if (keepsTypes) return toJobValue('the result', result);
+  const found = { hasInstances: false };
+  const text: unknown = JSON.stringify(result, function find(this: object, key, json: unknown) {
+    found.hasInstances ||= findClassOf(Reflect.get(this, key)) !== undefined;
+    return found.hasInstances ? undefined : json;
+  });
+  if (found.hasInstances) return toJobValue('the result', toJsonWithInstances(result));
+  return { json: typeof text === 'string' ? parseWithin('the result', text) : undefined };
+}
+
+/** A copy through JSON, in which the instances of registered classes stay as they are. */
+function toJsonWithInstances(result: unknown): unknown {
   // Strings pass JSON as indexes too, so that none can be taken for the index of an instance.
   const kept: unknown[] = [];
-  const text: unknown = JSON.stringify(result, function keep(this: object, key, json: unknown) {
+  const text = JSON.stringify(result, function keep(this: object, key, json: unknown) {
     const given: unknown = Reflect.get(this, key);
     if (findClassOf(given) !== undefined) return String(kept.push(given));
     const isString = Object.prototype.toString.call(json) === '[object String]';
     return isString ? String(kept.push(String(json))) : json;
   });
-  if (typeof text !== 'string') return { json: undefined };
-  if (kept.every((one) => typeof one === 'string')) return { json: parseWithin('the result', JSON.stringify(result)) };
   const restore = (_key: string, json: unknown): unknown => (typeof json === 'string' ? kept[Number(json) - 1] : json);
-  return toJobValue('the result', JSON.parse(text, restore));
+  return JSON.parse(text, restore);
 }
 
 /** Returns a new copy of a stored value. Throws `invalid-value` if a registered class refuses its data. */

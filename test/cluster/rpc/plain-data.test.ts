@@ -1,5 +1,6 @@
 /** The compiler runs a part of these tests. */
 import assert from 'node:assert/strict';
+import { z } from 'zod';
 import {
   cacheCalls,
   call,
@@ -52,6 +53,15 @@ describe('plainData', () => {
       );
     });
   }
+
+  it('is the only schema that keeps a date in the result of a job', async () => {
+    const cluster = new SimCluster(1, ['one']);
+    const { jobs } = await cluster.settle(cluster.start('one', { data: 'data', registry: true }));
+    const stamp = defineJob('stamp', { output: z.unknown() });
+    await cluster.settle(jobs.define(stamp, {}, () => new Date(0)));
+    await cluster.settle(jobs.start('stamp', { id: 'a' }));
+    assert.equal((await cluster.settle(jobs.wait(stamp, 'a'))).result, '1970-01-01T00:00:00.000Z');
+  });
 
   it('keeps data and its type, and refuses what cannot be sent', () => {
     interface Tree {

@@ -17,7 +17,7 @@ describe('the values of jobs', () => {
     assert.deepEqual(readJobValue(json, packed), input);
   });
 
-  it('stay JSON in a result without a schema, apart from registered classes', () => {
+  it('stay JSON in a result without plainData, apart from registered classes', () => {
     assert.deepEqual(resultToJobValue({ at, run: () => 1 }, false), { json: { at: at.toISOString() } });
     const { json, packed } = resultToJobValue([new Price('2'), '1', at], false);
     assert.deepEqual(readJobValue(json, packed), [new Price('2'), '1', at.toISOString()]);
