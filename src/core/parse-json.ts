@@ -17,19 +17,22 @@ export function parseJson(given: string, depthMax = 1000): unknown {
 
 /**
  * Reads JSON. An integer above 2^53 becomes a text, because a number would have other digits. Throws a `SyntaxError` for other text, and a
- * `RangeError` above `depthMax` levels.
+ * `RangeError` above `depthMax` levels. `isQuoted` narrows the integers that become texts.
  */
-export function parseExactJson(text: string, depthMax = 1000): unknown {
+export function parseExactJson(
+  text: string,
+  depthMax = 1000,
+  isQuoted: (word: string) => boolean = isLongInteger,
+): unknown {
   const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first reading has shown that the text is JSON, so each of these words is a value.
-  return JSON.parse(replaceWords(text, (word) => (isLongInteger(word) ? `"${word}"` : word)));
+  return JSON.parse(replaceWords(text, (word) => (isQuoted(word) ? `"${word}"` : word)));
 }
 
-/** Gives the long integers in the output of `JSON.stringify` an exponent, so that `parseExactJson` reads them as the numbers that they were. */
-export function withExponents(json: string): string {
-  if (!/\d{16}/.test(json)) return json;
-  return replaceWords(json, (word) => (isLongInteger(word) ? Number(word).toExponential() : word));
+/** Whether a long integer would have other digits as a `number`. That is never so for a double that `JSON.stringify` has written, such as 1e18. */
+export function losesDigits(text: string): boolean {
+  return isLongInteger(text) && String(Number(text)) !== text;
 }
 
 /** Whether a text is a whole number that a `number` cannot hold exactly. */

@@ -60,7 +60,12 @@ export function* parseJsonInSlices(text: string, pieceLength = 65_536, see?: See
 }
 
 /** `parseExactJson` with pauses. */
-export function* parseExactJsonInSlices(text: string, pieceLength = 65_536, see?: SeePiece): Sliced<unknown> {
+export function* parseExactJsonInSlices(
+  text: string,
+  pieceLength = 65_536,
+  see?: SeePiece,
+  isQuoted: (word: string) => boolean = isLongInteger,
+): Sliced<unknown> {
   const found = { hasLargeNumber: false };
   const value = yield* parseJsonInSlices(text, pieceLength, (piece, depth) => {
     if (hasLargeNumber(piece, depthMax - depth)) found.hasLargeNumber = true;
@@ -69,7 +74,7 @@ export function* parseExactJsonInSlices(text: string, pieceLength = 65_536, see?
   if (!found.hasLargeNumber) return value;
   yield;
   // The first reading has shown that the text is JSON, so each of these words is a value.
-  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength), pieceLength);
+  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength, isQuoted), pieceLength);
 }
 
 /** `findDataFault` with pauses, for parsed JSON. */
@@ -91,12 +96,12 @@ function* locate(value: object, depth: number, isFull: IsFull): Sliced<DataFault
   return undefined;
 }
 
-function* quoteLongIntegers(json: string, pieceLength: number): Sliced<string> {
+function* quoteLongIntegers(json: string, pieceLength: number, isQuoted: (word: string) => boolean): Sliced<string> {
   const isFull = countSteps(pieceLength / 4);
   let [quoted, from, isInText] = ['', 0, false];
   for (const { 0: token, index } of json.matchAll(/\\[^]|"|[\w.+-]{16,}/g)) {
     if (token === '"') isInText = !isInText;
-    else if (!isInText && isLongInteger(token)) {
+    else if (!isInText && isQuoted(token)) {
       quoted += `${json.slice(from, index)}"${token}"`;
       from = index + token.length;
     }

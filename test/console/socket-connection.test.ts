@@ -481,16 +481,18 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('keeps the digits of a long integer', () => {
-    const frame = finishNow(SocketFrame.read('{"type":"publish","id":1,"value":[1874512345678901249,17]}'));
-    deepEqual(frame.data('value'), ['1874512345678901249', 17]);
+    const frame = finishNow(
+      SocketFrame.read('{"type":"publish","id":1,"value":[1874512345678901249,17,1000000000000000000]}'),
+    );
+    deepEqual(frame.data('value'), ['1874512345678901249', 17, 1e18]);
   });
 
-  it('refuses an option that would have no effect, unless it is null', async () => {
+  it('refuses an option that would have no effect, but neither null nor a field of the client', async () => {
     const { sent, say } = await subscribed();
     await say({ type: 'subscribe', id: 2, topic: '/b', group: 'workers' });
     await say({ type: 'publish', id: 3, topic: '/b', ttlMs: 5 });
     await say({ type: 'call', id: 4, service: 's', method: 'm', headers: { role: 'admin' } });
-    await say({ type: 'subscribe', id: 5, topic: '/b', group: null });
+    await say({ type: 'subscribe', id: 5, topic: '/b', group: null, sentAt: 5 });
     deepEqual(
       sent.map(({ error }) => error?.code),
       ['invalid-options', 'invalid-options', 'invalid-options', undefined],

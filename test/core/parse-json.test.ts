@@ -1,14 +1,15 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { parseJson, withExponents } from '../../src/core/parse-json.js';
+import { losesDigits, parseExactJson, parseJson } from '../../src/core/parse-json.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('parseJson', () => {
-  it('reads each number of JavaScript as it was, after withExponents', () => {
+  it('reads each number of JavaScript as it was, and changes no digit, with losesDigits', () => {
     fc.assert(
       fc.property(fc.bigInt(-(2n ** 72n), 2n ** 72n), fc.string(), (id, text) => {
         const value = [Number(id), `${text}" ${id}`, Number(id) / 7];
-        deepEqual(parseJson(withExponents(JSON.stringify(value))), value);
+        deepEqual(parseExactJson(JSON.stringify(value), undefined, losesDigits), value);
+        deepEqual(String(parseExactJson(String(id), undefined, losesDigits)), String(id));
       }),
       fuzzRuns(),
     );

@@ -1,7 +1,6 @@
 import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
 import type { WebSocketLike } from './client-types.js';
-import { withExponents } from '../../core/parse-json.js';
 
 /** A message of the node. */
 export interface NodeMessage {
@@ -65,7 +64,7 @@ export class SocketLink {
   /** Sends a question and returns its id. Throws if nothing was sent. */
   open(question: object, receiver: Receiver): number {
     const id = ++this.#lastId;
-    const text = withExponents(toJson({ ...question, id }));
+    const text = toJson({ ...question, id });
     if (text.length * 3 > messageBytesMax && new TextEncoder().encode(text).length > messageBytesMax) {
       throw new ClusterError('too-large', 'a message has at most 1 MiB', { ran: false });
     }

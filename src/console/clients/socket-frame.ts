@@ -2,6 +2,7 @@ import { type DataFault, isData } from '../../core/data.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../core/json-size.js';
+import { losesDigits } from '../../core/parse-json.js';
 import { findFaultInSlices, parseExactJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
 import { textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
@@ -13,16 +14,16 @@ type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
 const why = 'send a JSON object with a text "type" and a whole number "id"';
 
-/** The browser client sends `timeoutMs` with each of them. */
-const eventFields = ['topic', 'value', 'headers', 'key', 'timeoutMs'];
-const callFields = ['service', 'method', 'input', 'headers', 'node', 'timeoutMs', 'idempotencyKey'];
-const fieldsByType: ReadonlyMap<string, readonly string[]> = new Map([
-  ['subscribe', ['topic']],
-  ['publish', eventFields],
-  ['request', eventFields],
-  ['call', callFields],
-  ['keyed-call', callFields],
-  ['stream', callFields],
+const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
+const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];
+/** Options that programs on a node have, and WebSocket clients do not. */
+const unsupportedByType: ReadonlyMap<string, readonly string[]> = new Map([
+  ['subscribe', ['group', 'local', 'broker', 'priority', 'concurrencyMax', 'queueMax', 'overflow', 'only']],
+  ['publish', [...eventOptions, 'level']],
+  ['request', [...eventOptions, 'answersMax', 'stallMs']],
+  ['call', callOptions],
+  ['keyed-call', callOptions],
+  ['stream', callOptions],
 ]);
 
 /** A message of a WebSocket client: a JSON object with `type` and `id`. Its methods throw `invalid-options` for a wrong field. */
@@ -40,7 +41,7 @@ export class SocketFrame {
     const pieces = { areData: true };
     const see: SeePiece = (piece, depth) => void (pieces.areData &&= isData(piece, depth));
     try {
-      fields = yield* parseExactJsonInSlices(text, undefined, see);
+      fields = yield* parseExactJsonInSlices(text, undefined, see, losesDigits);
     } catch (cause) {
       throw new ClusterError('protocol', why, { cause });
     }
@@ -62,13 +63,11 @@ export class SocketFrame {
     this.id = Number(id);
   }
 
-  /** Refuses a field that would have no effect. */
+  /** Refuses an option that would have no effect. Clients may add other fields for their own use. */
   checkNames(): void {
-    const known = fieldsByType.get(this.type);
-    if (known === undefined) return;
-    for (const name of Object.keys(Object(this.#fields))) {
-      if (name === 'type' || name === 'id' || known.includes(name) || this.value(name) === null) continue;
-      const text = `${this.type} takes no field ${name.slice(0, 80)}; it takes ${known.join(', ')}`;
+    for (const name of unsupportedByType.get(this.type) ?? []) {
+      if ((this.value(name) ?? null) === null) continue;
+      const text = `${this.type} does not support the option ${name} over WebSocket`;
       throw new ClusterError('invalid-options', text, { ran: false });
     }
   }

@@ -5,7 +5,7 @@ import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { dataError, malformed, toEncodable } from './data-codec.js';
 import { toJsonBytesInSlices } from './json-writer.js';
-import { parseExactJson } from '../../core/parse-json.js';
+import { losesDigits, parseExactJson } from '../../core/parse-json.js';
 import { toJson } from '../../core/plain-json.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
@@ -26,10 +26,7 @@ export const jsonCodec: Codec = {
   decode: (bytes) => decodeWith(JSON.parse, bytes),
 };
 
-/**
- * JSON of RSocket programs, by the rules of the HTTP API: see `parseExactJson` and `toJson`. Nodes use `jsonCodec` among themselves, because
- * a large number that one of them sends must stay a number.
- */
+/** JSON of RSocket programs. It writes like the HTTP API, and reads an integer as a string if a number would change its digits. */
 export const foreignJsonCodec: Codec = {
   name: jsonCodec.name,
   encode(value: unknown): Uint8Array {
@@ -49,7 +46,7 @@ export const foreignJsonCodec: Codec = {
       throw ClusterError.from(error, 'invalid-value');
     }
   },
-  decode: (bytes) => decodeWith(parseExactJson, bytes),
+  decode: (bytes) => decodeWith((text) => parseExactJson(text, undefined, losesDigits), bytes),
 };
 
 function decodeWith(parse: (text: string) => unknown, bytes: Uint8Array): unknown {

@@ -208,6 +208,7 @@ describe('an RSocket client at a node without the service and without a console'
       at: '1970-01-01T00:00:00.000Z',
       sum: '9223372036854775808',
     });
+    assert.equal(JSON.parse(await ask(link, 'shop.row', JSON.stringify(1e18))).id, 1e18);
     assert.equal(await ask(link, 'shop.order', '{"lines":[{"item":"tea","note":null}]}'), '{"lines":[{"item":"tea"}]}');
   });
 });
