@@ -8,6 +8,7 @@ import {
   readField,
   withoutCode,
 } from './errors.js';
+import { stringify } from './plain-json.js';
 import { bytesToText, textToBytes } from './text.js';
 
 /**
@@ -97,7 +98,7 @@ export function toReceivedError(error: ClusterError, origin: ErrorOrigin): Clust
 function toJson(details: unknown): unknown {
   if (details === undefined) return undefined;
   try {
-    const text = JSON.stringify(details);
+    const text = stringify(details);
     return text.length > detailsMax ? undefined : JSON.parse(text);
   } catch {
     // A cycle, a bigint, a getter that throws: the error is sent without details.

@@ -6,7 +6,7 @@ import { utf8Length } from '../../core/text.js';
 import { wrapInstance } from '../../io/codec/class-envelope.js';
 import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { encodeInstance, findClassOf } from '../../io/codec/register-class.js';
+import { findClassOf } from '../../io/codec/register-class.js';
 
 /** The limit for an input and for a result, as JSON. */
 const valueBytesMax = 16_384;
@@ -28,7 +28,7 @@ export function toJobValue(what: string, value: unknown): JobValue {
   if (value === undefined) return { json: undefined };
   const data = toEncodable(value, wrapInstance);
   if (findJsonFault(data) === undefined) return { json: parseWithin(what, JSON.stringify(data)) };
-  const json = parseWithin(what, toJson(toEncodable(value, encodeInstance)));
+  const json = parseWithin(what, toJson(toEncodable(value)));
   const bytes = codec.encode(data);
   checkSize(what, bytes.length, packedBytesMax);
   return { json, packed: bytesToBase64(bytes) };

@@ -8,7 +8,6 @@ import {
   toOwnData,
 } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
-import { instanceToData } from '../../core/instances.js';
 import { textToBytes } from '../../core/text.js';
 import { unwrapInstances, wrapInstance } from './class-envelope.js';
 import { encodeInstance } from './register-class.js';
@@ -16,8 +15,8 @@ import { encodeInstance } from './register-class.js';
 /** The most fields of an object, and bytes of the name of a field, that the MessagePack of every release reads. */
 export const fieldsMax = 65_535;
 
-/** Returns the value as data, by default with its instances converted as for JSON. Throws `invalid-value` with the path of the part that is not data. */
-export function toEncodable(value: unknown, replace: Replacer = instanceToData): unknown {
+/** Returns the value as data, by default with its instances converted by their `encode`, or else as for JSON. Throws `invalid-value` with the path of the part that is not data. */
+export function toEncodable(value: unknown, replace: Replacer = encodeInstance): unknown {
   try {
     const own = toOwnData(value, replace);
     if (own !== notData) return own;

@@ -32,8 +32,7 @@ export const foreignJsonCodec: Codec = {
   encode(value: unknown): Uint8Array {
     try {
       // The check costs less than the replacer of `toJson`.
-      const text: unknown = findJsonFault(value) === undefined ? JSON.stringify(value) : toJson(value);
-      if (typeof text !== 'string') throw dataError({ path: '', why: `JSON has no ${typeof value}` });
+      const text = findJsonFault(value) === undefined ? JSON.stringify(value) : toJson(toEncodable(value));
       return textToBytes(text);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
@@ -41,7 +40,9 @@ export const foreignJsonCodec: Codec = {
   },
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {
     try {
-      return yield* toJsonBytesInSlices(value);
+      const data = toEncodable(value);
+      yield;
+      return yield* toJsonBytesInSlices(data);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }

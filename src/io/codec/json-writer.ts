@@ -1,7 +1,7 @@
 import { bytesToBase64 } from '../../core/base64.js';
 import type { Clock } from '../../core/clock.js';
 import { isPlainObject } from '../../core/data.js';
-import { toJson } from '../../core/plain-json.js';
+import { stringify, toJson } from '../../core/plain-json.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
 import { eachPiece, TextBytes } from './text-bytes.js';
@@ -118,7 +118,7 @@ function* writeLong(value: unknown, output: Output, depth: number): Sliced<void>
 }
 
 function writeWhole(value: unknown, { isStandard }: Style): string {
-  return isStandard ? JSON.stringify(value) : toJson(value);
+  return isStandard ? stringify(value) : toJson(value);
 }
 
 /** Counts what is written in one step. */

@@ -2,6 +2,7 @@ import { isData, isPlainObject, notData } from '../../core/data.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import { hasToJson, instanceToData } from '../../core/instances.js';
 import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../core/option-checks.js';
+import { setJsonEncoder } from '../../core/plain-json.js';
 import type { PlainData } from './plain-data-type.js';
 
 /** How the instances of a registered class are converted. */
@@ -57,6 +58,7 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
   const registered: RegisteredClass = { name, className, encode, decode };
   byName.set(name, registered);
   byPrototype.set(prototype, registered);
+  if (options.encode !== undefined) setJsonEncoder(prototype, (instance) => registered.encode(instance));
 }
 
 function checkClass(name: string, type: unknown): void {

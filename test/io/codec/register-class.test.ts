@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
+import { plainData } from '../../../src/cluster/rpc/plain-data.js';
 import { must } from '../../../src/core/assert.js';
 import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { stringify, toJson } from '../../../src/core/plain-json.js';
 import { finishNow } from '../../../src/core/time/slices.js';
-import { jsonCodec } from '../../../src/io/codec/json-codec.js';
+import { foreignJsonCodec, jsonCodec } from '../../../src/io/codec/json-codec.js';
+import { findShortJson } from '../../../src/io/codec/json-writer.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 import { registerClass } from '../../../src/io/codec/register-class.js';
@@ -44,6 +47,14 @@ describe('instances of classes that are not registered', () => {
   it('may come from another realm, and return themselves from toJSON', () => {
     const row: unknown = runInNewContext('new (class { at = new Date(5); toJSON() { return this; } })()');
     assert.deepEqual(carry(row), { at: new Date(5) });
+  });
+
+  it('do not reach an RSocket client as an empty object', () => {
+    for (const inner of [Promise.resolve(), new Error('x')]) {
+      const refusal = { code: 'invalid-value', message: /inner: an instance of/ };
+      assert.throws(() => foreignJsonCodec.encode({ inner }), refusal);
+      assert.throws(() => finishNow(must(foreignJsonCodec.encodeInSlices?.({ inner }), 'slices')), refusal);
+    }
   });
 
   it('are refused with the reason', () => {
@@ -134,6 +145,20 @@ describe('registerClass', () => {
     assert.deepEqual(jsonCodec.decode(jsonCodec.encode(new Box(new Order().id))), { content: plainOrder.id });
     const foreign = createPlainMsgpackCodec();
     assert.deepEqual(foreign.decode(foreign.encode(new Box(new Order()))), { content: plainOrder });
+  });
+
+  it('sends no receiver a field that encode leaves out', () => {
+    class User extends Row {
+      readonly passwordHash = 'secret';
+    }
+    registerClass('User', User, { encode: ({ content }) => ({ content }), decode: ({ content }) => new User(content) });
+    const [value, sent] = [[new User(new Price('2'))], [{ content: '2' }]];
+    for (const by of [jsonCodec, foreignJsonCodec, createPlainMsgpackCodec()]) {
+      assert.deepEqual(by.decode(by.encode(value)), sent);
+      if (by.encodeInSlices !== undefined) assert.deepEqual(by.decode(finishNow(by.encodeInSlices(value))), sent);
+    }
+    for (const write of [toJson, stringify, findShortJson]) assert.equal(write(value), JSON.stringify(sent));
+    assert.deepEqual(plainData()['~standard'].validate(value), { value: sent });
   });
 
   it('lets a heavy value with instances be encoded again, because they may have changed', () => {

@@ -79,7 +79,7 @@ describe('encoding in slices', function () {
     }
     const wrong = must(plain.encodeInSlices?.([{ a: [1, () => 1] }]), 'slices');
     assert.throws(() => finishNow(wrong), /\[0\]\.a\[1\]: /);
-    assertSameBy(foreignJsonCodec, { items, rare: [new Date(5), 7n, Buffer.from('ab'), () => 1] });
+    assertSameBy(foreignJsonCodec, { items, rare: [new Date(5), 7n, Buffer.from('ab')] });
     const cycle: unknown[] = [];
     cycle.push(cycle);
     assert.throws(() => foreignJsonCodec.encode(cycle), { code: 'invalid-value' });
