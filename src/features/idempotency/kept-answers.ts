@@ -11,10 +11,11 @@ import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { after } from '../../core/clock.js';
-import { isPlainObject } from '../../core/data.js';
+import { findDataFault, isPlainObject } from '../../core/data.js';
 import { readErrorBody, writeErrorBody } from '../../core/error-body.js';
 import { ClusterError, readField, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
+import { hasToJson } from '../../core/instances.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
@@ -23,7 +24,7 @@ import { cautiousMs } from '../../core/time/cautious-time.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { encodeInstance } from '../../io/codec/register-class.js';
+import { encodeInstance, findClassOf } from '../../io/codec/register-class.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { RegistryCommit } from '../../state/registry/api/registry-backend.js';
 import { idempotencyMetrics } from './idempotency-metrics.js';
@@ -96,7 +97,7 @@ export class KeptAnswers {
   }
 
   #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
-    const input = toEncodable(given, encodeInstance);
+    const input = toComparable(given);
     const { secrets, contexts } = this.#parts;
     const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
@@ -219,6 +220,16 @@ export class KeptAnswers {
   #pause(round: number): Promise<void> {
     return sleep(this.#parts.clock, retryDelayMs(backoff, round, this.#parts.random));
   }
+}
+
+/** A local caller or a schema can give the handler an instance. Unless its class says what its data is, `#private` fields could hide a difference. */
+function toComparable(input: unknown): unknown {
+  const fault = findDataFault(input, (one) =>
+    hasToJson(one) || findClassOf(one) !== undefined ? encodeInstance(one) : one,
+  );
+  if (fault === undefined) return toEncodable(input);
+  const rule = 'the input of a call with an idempotency key must be data, have toJSON, or be of a registered class';
+  throw new ClusterError('invalid-value', `${rule}: ${fault.why}`);
 }
 
 function toName(bytes: Uint8Array): string {

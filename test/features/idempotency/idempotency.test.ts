@@ -93,6 +93,21 @@ describe('a call with an idempotency key', () => {
     assert.equal(runs, 3);
   });
 
+  it('is refused with an instance whose content cannot be compared', async () => {
+    class Money {
+      readonly #cents = 5;
+
+      get cents(): number {
+        return this.#cents;
+      }
+    }
+    await start();
+    serve('home');
+    await assert.rejects(pay('home', {}, 'pay', { sum: new Money() }), { code: 'invalid-value', message: /Money/ });
+    assert.equal(await pay('home', {}, 'pay', new URL('a:b')), 1);
+    await assert.rejects(pay('home', {}, 'pay', new URL('a:c')), reused);
+  });
+
   it('is refused with another input', async () => {
     await start();
     assert.deepEqual([await pay('a', {}, 'pay', { x: 1, y: 2 }), await pay('b', {}, 'pay', { y: 2, x: 1 })], [1, 1]);
