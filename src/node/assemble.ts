@@ -53,7 +53,7 @@ import { GuessLimit } from '../cluster/access/guess-limit.js';
 import { Usage } from '../cluster/access/usage.js';
 import { LinkAccounts } from '../cluster/rpc/serving/link-accounts.js';
 import { CertifiedGossip } from './certified-gossip.js';
-import { ownAddressCapability } from './watch-ended-members.js';
+import { advertisesOwnSocket, ownAddressCapability } from './watch-ended-members.js';
 
 /** The parts of a running node, connected to each other. */
 export interface RunningParts extends ClusterParts {
@@ -105,7 +105,7 @@ export async function startParts(
     const busCodec = chooseBusCodec(codec, options.bus);
     const guesses = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
-    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec };
+    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
     const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
@@ -238,12 +238,14 @@ function createLinks(
   parts: Pick<RunningParts, 'membership' | 'guesses'> & {
     readonly accounts: LinkAccounts;
     readonly createEngine: EngineFactory;
+    readonly ports: NodePorts;
     readonly codec: LaneCodec;
   },
 ): LinkManager {
   const { membership, guesses, createEngine } = parts;
   const { clock, random, secrets, connections, logger, metrics } = environment;
   const { name, epoch, address } = membership.self;
+  const isOwnAddress = advertisesOwnSocket(options.advertise, parts.ports.local, environment.processFacts);
   return new LinkManager(
     {
       self: { name, epoch, address },
@@ -274,7 +276,7 @@ function createLinks(
         objectHeadersCapability,
         partitionsCapability,
         `${labelCapability}${options.label}`,
-        ...((options.advertise ?? options.nodes) === undefined ? [ownAddressCapability] : []),
+        ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
         ...(options.data === undefined ? [] : [folderCapability]),
         ...(options.copies === undefined ? [] : [copiesCapability]),
       ],

@@ -1,15 +1,30 @@
 import type { LinkPeer } from '../cluster/link/api.js';
 import type { LinkManager } from '../cluster/link/link-manager.js';
+import { type Address, findAddress } from '../core/address.js';
 import { BoundedMap } from '../core/collections/bounded-map.js';
 import type { NodeId } from '../core/ids.js';
 import type { Unlisten } from '../core/listeners.js';
 import { bytesToText, textToBytes } from '../core/text.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { folderCapability } from '../host/member-traits.js';
+import { readProcessFacts } from '../io/nodejs/process-facts.js';
 import type { NodeMembership } from './node-membership.js';
 
 /** Both nodes are dialed at the addresses of their own sockets. Any other address may be that of a proxy, whose end looks like that of the node. */
 export const ownAddressCapability = 'own-address';
+
+/** Says whether a node that listens at `local` advertises that very socket, as a pod does with its IP address. */
+export function advertisesOwnSocket(
+  advertise: string | undefined,
+  local: Address,
+  facts?: { readonly addresses: readonly string[] },
+): boolean {
+  if (advertise === undefined) return true;
+  const given = findAddress(advertise);
+  if (given === undefined || given.port !== local.port) return false;
+  const isEvery = local.host === '0.0.0.0' || local.host === '::';
+  return isEvery ? (facts ?? readProcessFacts(given.host)).addresses.includes(given.host) : given.host === local.host;
+}
 
 /** A message has the epoch of an ended life, a space, and its name. Earlier releases ignore it. */
 const endedTopic = 'scalebus.ended';

@@ -3,6 +3,7 @@ import { RsocketLink } from '../../src/cluster/link/rsocket-link.js';
 import { hostOf } from '../../src/host/host-of.js';
 import type { Connection } from '../../src/io/transport/connections.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
+import { advertisesOwnSocket } from '../../src/node/watch-ended-members.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -52,14 +53,23 @@ describe('a member whose process has ended', () => {
     assert.equal(sim.node('b').cluster.partition.knownCount, 2);
   });
 
-  for (const options of [{ data: '/data' }, { advertise: 'c:7700' }]) {
-    it(`stays lost with the option ${Object.keys(options).join()}`, async () => {
+  for (const [options, lost] of [
+    [{ data: '/data' }, 1],
+    [{ advertise: 'c:7700' }, 0],
+  ] as const) {
+    it(`is ${lost === 0 ? 'not' : 'still'} lost with the option ${Object.keys(options).join()}`, async () => {
       await start(options);
       endByFin('a', 'c');
       sim.kill('c', 'reset');
-      assert.deepEqual(await countLost(), [1, 1]);
+      assert.deepEqual(await countLost(), [lost, lost]);
     });
   }
+
+  it('leaves no proof if it has advertised another host or port than its own', () => {
+    const isOwn = (address: string): boolean =>
+      advertisesOwnSocket(address, { host: '0.0.0.0', port: 7700 }, { addresses: ['192.0.2.1'] });
+    assert.deepEqual(['192.0.2.1:7700', '192.0.2.1:7701', '192.0.2.2:7700'].map(isOwn), [true, false, false]);
+  });
 
   it('is no longer lost when a node of another name has its address', async () => {
     await start();
@@ -73,6 +83,17 @@ describe('a member whose process has ended', () => {
     await start({ nodes }, { nodes });
     await sim.settle(sim.stop('c'));
     assert.deepEqual(await countLost(), [0, 0]);
+  });
+});
+
+describe('a member of a fixed list that was never reached', () => {
+  it('is lost, so a node that starts in a minority has no quorum', async () => {
+    sim = new SimCluster(1, names);
+    const { cluster } = await sim.settle(sim.start('a', { nodes }));
+    assert.throws(() => cluster.requireQuorum(), { code: 'quorum-lost' });
+    await sim.settle(sim.start('b', { nodes }));
+    await sim.pass(10_000);
+    assert.deepEqual(cluster.partition, { knownCount: 3, lostCount: 1, partitioned: false, quorum: true });
   });
 });
 

@@ -21,10 +21,15 @@ export class PartitionWatch {
   #reachable = 1;
   #partitioned = false;
   #quorum = true;
+  /** False until this node has first reached a majority. Its start is no partition that must heal to a quarter. */
+  #hasHadQuorum = false;
 
-  constructor(clock: Clock, logger: Logger) {
+  /** The members in `expected` count as lost until they join. */
+  constructor(clock: Clock, logger: Logger, expected: readonly NodeId[] = []) {
     this.#listeners = new UserListeners(logger, 'partition');
     this.#clock = clock;
+    for (const { name, epoch } of expected) this.#lost.set(name, { epoch, at: clock.now() });
+    this.#judge();
   }
 
   get state(): PartitionState {
@@ -83,8 +88,9 @@ export class PartitionWatch {
   #judge(): void {
     const known = this.#reachable + this.#lost.size;
     const share = this.#lost.size / known;
-    const partitioned = share >= (this.#partitioned ? endShare : beginShare);
+    const partitioned = share >= (this.#partitioned && this.#hasHadQuorum ? endShare : beginShare);
     const quorum = this.#reachable * 2 > known;
+    this.#hasHadQuorum ||= quorum;
     if (partitioned === this.#partitioned && quorum === this.#quorum) return;
     this.#partitioned = partitioned;
     this.#quorum = quorum;

@@ -113,7 +113,8 @@ export class StaticMembership implements Membership {
     for (const node of options.nodes) {
       if (node.name !== name) this.#members.set(node.name, newMember(node.name, node.address));
     }
-    const partition = new PartitionWatch(clock, deps.logger ?? silentLogger);
+    const others = this.members().filter((member) => member.name !== name);
+    const partition = new PartitionWatch(clock, deps.logger ?? silentLogger, others);
     this.#partition = partition;
     this.#notifier.listen((event) => {
       // A failed member stays on the list, which must not count as its return.
