@@ -20,6 +20,11 @@ type Steps = Readonly<Record<string, (work: Work) => Operator>>;
 const tapping = (work: Work): Operator => rx.tap((item) => void work(item));
 const queueEach = (work: Work) => rx.mergeMap((items: rx.Observable<Item>) => items.pipe(rx.concatMap(work)));
 
+function afterShared(work: Work): (item: Item) => rx.Observable<Item> {
+  const config = rx.timer(40).pipe(rx.shareReplay(1));
+  return (item) => config.pipe(rx.mergeMap(() => work(item)));
+}
+
 /** These must keep the context. */
 const directSteps: Steps = {
   tap: tapping,
@@ -92,6 +97,7 @@ const holdingSteps: Steps = {
         ),
       ),
     ),
+  waitForShared: (work) => rx.mergeMap(afterShared(work)),
   ownOperator: () => (items) => new rx.Observable((subscriber) => items.subscribe((item) => subscriber.next(item))),
 };
 
@@ -272,6 +278,13 @@ describe('the context in RxJS pipelines', () => {
       ['nobody', 'ada'].map((user) => ({ user, isLocal: true, pauseMs: 5 })),
     );
     assert.deepEqual(listUsers(), ['nobody']);
+  });
+
+  it('does not run the events that wait for one shared Observable as the first user', async () => {
+    for (const project of [afterShared(callSlowly), two.context.keep(afterShared(callSlowly))]) {
+      await publish(two.bus.observe('/in').pipe(rx.mergeMap(project)).subscribe());
+      assert.deepEqual(listUsers(), ['ada', 'nobody', 'nobody']);
+    }
   });
 
   it('warns once when work has lost its meta, and not for a pipeline that sends nothing', async () => {

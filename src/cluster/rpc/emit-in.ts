@@ -12,18 +12,27 @@ export function captureEntry(): EnterContext {
   return (work) => context.runInAsyncScope(work);
 }
 
+const emitters = new WeakSet<object>();
+
+/** Says whether `emitIn` has made a subscriber, which therefore chooses its contexts itself. */
+export function isEmitter(subscriber: object): boolean {
+  return emitters.has(subscriber);
+}
+
 /** A subscriber that notifies `destination` in another context. `next` replaces that for values. */
 export function emitIn<T>(
   destination: Subscriber<T>,
   enter: EnterContext,
   next: (value: T) => void = (value) => enter(() => destination.next(value)),
 ): Subscriber<T> {
-  return createOperatorSubscriber(
+  const subscriber = createOperatorSubscriber(
     destination,
     next,
     () => enter(() => destination.complete()),
     (error: unknown) => enter(() => destination.error(error)),
   );
+  emitters.add(subscriber);
+  return subscriber;
 }
 
 /** For an Observable that a program gets. By itself it would emit as the user whose request has caused the change, or has opened the connection. */

@@ -2,7 +2,7 @@ import type { Observer, OperatorFunction, Subscriber, TeardownLogic } from 'rxjs
 import { Observable } from 'rxjs/internal/Observable';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { readField } from '../../core/errors.js';
-import { captureEntry, emitIn, type EnterContext } from './emit-in.js';
+import { captureEntry, emitIn, type EnterContext, isEmitter } from './emit-in.js';
 
 /** What the operators behind one `observe` need of their node. */
 export interface PipelineContexts {
@@ -145,6 +145,8 @@ class OperatorWatch {
     this.#roles.set(inner, 'inner');
     const owner = this.#cause;
     if (owner !== undefined) owner.isAnswered = true;
+    // What an operator subscribes to while it starts may lead to its source, whose values have their own contexts.
+    if (owner !== undefined || this.#enterUnowned === this.#leave) guardUpstream(inner, this.#stage.contexts);
     const findEntry = (): EnterContext => {
       if (owner === undefined) return this.#enterUnowned;
       return this.#mayHold ? this.#leave : owner.enter;
@@ -170,6 +172,35 @@ class OperatorWatch {
     const pass = (): void => this.#destination.next(value);
     if (enter === undefined) this.#leave(pass);
     else enter(() => (this.#isOwn(value) ? pass() : this.#leave(pass)));
+  }
+}
+
+const guardedSubscribers = new WeakSet<object>();
+
+/**
+ * Guards the operators of an inner Observable, whose subscribers each add themselves to the next one. A source that several events share, such as
+ * a pending `shareReplay`, notifies them all as one user. They then run in no context, unless that user has subscribed them.
+ */
+export function guardUpstream(last: Subscriber<unknown>, contexts: PipelineContexts): void {
+  guardedSubscribers.add(last);
+  // A subscriber adds itself in its constructor, so it shows only later that it is an emitter, behind which other rules hold.
+  const wasEmitter = isEmitter(last);
+  const add = last.add.bind(last);
+  last.add = (teardown) => {
+    if (isSubscriber(teardown) && (wasEmitter || !isEmitter(last))) guardSubscriber(teardown, contexts);
+    add(teardown);
+  };
+}
+
+function guardSubscriber(subscriber: Subscriber<unknown>, contexts: PipelineContexts): void {
+  // A Subject can be a teardown too, and has no `add`.
+  if (guardedSubscribers.has(subscriber) || isEmitter(subscriber) || readField(subscriber, 'add') === undefined) return;
+  guardUpstream(subscriber, contexts);
+  const isOwn = contexts.createCheck();
+  for (const name of ['next', 'error', 'complete'] as const) {
+    const notify: (value?: unknown) => void = subscriber[name].bind(subscriber);
+    subscriber[name] = (value?: unknown) =>
+      isEmitter(subscriber) || isOwn(value) ? notify(value) : contexts.leave(() => notify(value));
   }
 }
 

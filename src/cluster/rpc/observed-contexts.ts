@@ -9,13 +9,13 @@ import { captureContext, runOutside } from '../../io/nodejs/async-context.js';
 import type { CallScope } from './call-scope.js';
 import { noTexts, type Texts } from './context-meta.js';
 import { captureEntry, emitIn, type EnterContext } from './emit-in.js';
-import { guardPipeline } from './guard-pipeline.js';
+import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.js';
 import { OpenContext } from './open-context.js';
 
 interface Observed {
   readonly meta: Texts;
   readonly enter: EnterContext;
-  readonly leave: EnterContext;
+  readonly contexts: PipelineContexts;
 }
 
 /** The contexts of the events that a program reads with RxJS. */
@@ -42,17 +42,18 @@ export class ObservedContexts {
     const outside = runOutside(() => this.#scope.runIn(empty, captureContext));
     // In a copy, `enterWith` does not reach the next value.
     const leave: EnterContext = (work) => outside.runInAsyncScope(captureContext).runInAsyncScope(work);
+    const contexts: PipelineContexts = { leave, createCheck: () => this.#createCheck(empty) };
     const noted = new Observable<Event>((subscriber) =>
       events.subscribe(
         emitIn(subscriber, leave, (event) => {
           if (this.#hasMeta) this.#lost.add(empty);
           this.#roots.add(this.#scope.context?.root ?? empty);
-          this.#events.set(event, { meta: this.#meta, enter: captureEntry(), leave });
+          this.#events.set(event, { meta: this.#meta, enter: captureEntry(), contexts });
           subscriber.next(event);
         }),
       ),
     );
-    return guardPipeline(noted, { leave, createCheck: () => this.#createCheck(empty) });
+    return guardPipeline(noted, contexts);
   }
 
   /** See `Contexts.keep`. */
@@ -65,9 +66,11 @@ export class ObservedContexts {
     const result = observed.enter(work);
     if (!isObservable(result) && !isAsyncIterable(result)) return result;
     // Its work begins with the subscription, and its end starts the next event of a queue.
-    return new Observable((subscriber) =>
-      observed.enter(() => innerFrom(result).subscribe(emitIn(subscriber, observed.leave))),
-    );
+    return new Observable((subscriber) => {
+      const last = emitIn(subscriber, observed.contexts.leave);
+      guardUpstream(last, observed.contexts);
+      return observed.enter(() => innerFrom(result).subscribe(last));
+    });
   }
 
   /** Called when the program reads or sends a context. A pipeline that does neither has lost nothing. */
