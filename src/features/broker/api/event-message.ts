@@ -4,6 +4,7 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import { dataDepthMax } from '../../../core/data.js';
 import { headersBytesMax, headersMax, waitMaxMs } from '../../../core/limits.js';
 import { toOwnName } from '../../../core/tenant-names.js';
+import { stringify } from '../../../core/plain-json.js';
 import { textToBytes, utf8Length } from '../../../core/text.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
@@ -116,7 +117,7 @@ export function valueToPayload(value: unknown): Uint8Array {
   // A copy, because the bytes may be a small part of a large buffer.
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (typeof value === 'string') return textToBytes(value);
-  return value === undefined ? emptyBytes : textToBytes(JSON.stringify(value));
+  return value === undefined ? emptyBytes : textToBytes(stringify(value));
 }
 
 /**
