@@ -28,7 +28,7 @@ export function drawMeter(random: Random, lengthMs: number): Sample[] {
 }
 
 /** What each reading adds, if `delta` sees them all one by one, and forgets its doubts after 16 readings that rise. */
-export function countUses(values: readonly number[]): number[] {
+function countUses(values: readonly number[]): { uses: number[]; highRestarts: Set<number> } {
   const meter: Meter = {
     from: values[0] ?? 0,
     step: undefined,
@@ -37,6 +37,8 @@ export function countUses(values: readonly number[]): number[] {
     earlierStep: undefined,
   };
   const uses = [0];
+  const highRestarts = new Set<number>();
+  let lastRestart = -1;
   let run = values.slice(0, 1).filter((value) => value > 0);
   for (const value of values.slice(1)) {
     const last = run.at(-1) ?? 0;
@@ -45,14 +47,33 @@ export function countUses(values: readonly number[]): number[] {
       Object.assign(meter, { from: last, total: undefined, before: meter.from === last ? meter.before : undefined });
     }
     if (value > 0) run.push(value);
-    for (let wrong = undo(meter, value), at = uses.length - 1; wrong > 0 && at >= 0; at -= 1) {
-      const taken = Math.min(wrong, Math.max(0, uses[at] ?? 0));
-      uses[at] = (uses[at] ?? 0) - taken;
-      wrong -= taken;
-    }
+    const { total } = meter;
+    takeBack(uses, undo(meter, value));
+    if (total !== meter.total) highRestarts.delete(lastRestart);
+    const { from, step = 0 } = meter;
     uses.push(advance(meter, value));
+    if (meter.from >= from) continue;
+    lastRestart = uses.length - 1;
+    if (step > 0 && value > 100 * step) highRestarts.add(lastRestart);
   }
-  return uses;
+  return { uses, highRestarts };
+}
+
+function takeBack(uses: number[], amount: number): void {
+  for (let wrong = amount, at = uses.length - 1; wrong > 0 && at >= 0; at -= 1) {
+    const taken = Math.min(wrong, Math.max(0, uses[at] ?? 0));
+    uses[at] = (uses[at] ?? 0) - taken;
+    wrong -= taken;
+  }
+}
+
+/** The notes of an increase, up to their first comma. One is due if a meter restarts in the range above 100 of its steps, and does not jump back. */
+export function listDueNotes(meters: Iterable<readonly Sample[]>, fromMs: number, toMs: number): string[] {
+  const isDue = [...meters].some((samples) => {
+    const { highRestarts } = countUses(samples.map(([, value]) => value));
+    return samples.some(([timeMs], at) => highRestarts.has(at) && timeMs >= fromMs && timeMs < toMs);
+  });
+  return isDue ? ['a counter fell to a value far above 0'] : [];
 }
 
 /** The increase and the integral of a range, from all single readings. */
@@ -61,7 +82,7 @@ export function calculateRange(
   fromMs: number,
   toMs: number,
 ): { increase: number; integral: number } {
-  const uses = countUses(samples.map(([, value]) => value));
+  const { uses } = countUses(samples.map(([, value]) => value));
   const totals = { increase: 0, integral: 0 };
   for (const [at, [timeMs, value]] of samples.entries()) {
     if (timeMs >= fromMs && timeMs < toMs) totals.increase += uses[at] ?? 0;

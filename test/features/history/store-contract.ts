@@ -13,7 +13,7 @@ import type {
 import { HistoryIntake } from '../../../src/features/history/intake/history-intake.js';
 import type { Summary } from '../../../src/features/history/machine/summary.js';
 import { askStore } from './ask-store.js';
-import { calculateRange, drawMeter, type Sample } from './meter-samples.js';
+import { calculateRange, drawMeter, listDueNotes, type Sample } from './meter-samples.js';
 import { entryToKey, NaiveStore } from './naive-store.js';
 
 /** An empty history for all devices, without a tenant, that keeps at least 30 days. */
@@ -147,10 +147,9 @@ class Pair {
             ...range,
             aggregates: [name],
           });
-          // A drawn meter can stay at a wrong reading, which then counts as a new meter.
           assert.deepEqual(
-            notes.filter((note) => !note.startsWith('a counter fell')),
-            [],
+            notes.map((note) => note.split(',')[0]),
+            name === 'increase' ? listDueNotes(meters.values(), fromMs, toMs) : [],
           );
           for (const [device, samples] of meters) {
             const actual = Number(series.find(({ group }) => group === device)?.values[name]?.[0] ?? 0);

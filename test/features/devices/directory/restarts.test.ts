@@ -128,13 +128,21 @@ for (const how of ['stop', 'kill'] as const) {
     });
 
     it('keep the rest of their time through two long outages, and are silent after it', async () => {
-      const { cluster, list, restart } = await start(['n1']);
+      const { cluster, list, reader, restart } = await start(['n1']);
+      const nowMs = cluster.simulator.wallMs();
       await restart(how, 2 * onlineForMs);
       await restart(how, 2 * onlineForMs);
+      // The node runs for 10 s at the end of each restart.
+      const downMs = cluster.simulator.wallMs() - nowMs - 20_000;
       await cluster.pass(65_000);
       assert.equal((await list())['timed/a'], 'online');
       await cluster.pass(how === 'stop' ? 15_000 : 55_000);
       assert.equal((await list())['timed/a'], 'silent silent');
+      const { devices } = await cluster.settle(reader().devices.list({ product: 'timed' }));
+      const afterMs = (devices[0]?.sinceMs ?? 0) - nowMs - downMs;
+      // Each crash loses up to 10 s of uptime.
+      const latestMs = how === 'stop' ? onlineForMs : 1.25 * onlineForMs + 20_000;
+      assert.ok(afterMs > 0.9 * onlineForMs && afterMs <= latestMs, `silent after ${afterMs} ms of uptime`);
     });
 
     for (const [from, alarm] of [

@@ -5,7 +5,7 @@ import type { StoreQuery, StoreSelection } from '../../../../src/features/histor
 import type { Summary } from '../../../../src/features/history/machine/summary.js';
 import { askStore, type StoreQuestion } from '../ask-store.js';
 import { LoneHistory } from '../embedded/lone-history.js';
-import { calculateRange, drawMeter } from '../meter-samples.js';
+import { calculateRange, drawMeter, listDueNotes } from '../meter-samples.js';
 import { NaiveStore } from '../naive-store.js';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
@@ -39,7 +39,12 @@ async function open(...all: readonly Readings[]) {
       readings.map(([atMs, x]) => ({ device: `a/${at}`, timeMs: startMs + atMs, properties: { x } })),
     ),
   );
-  const ask = async (aggregate: HistoryAggregate, fromMs: number, toMs: number, more: Partial<StoreQuestion> = {}) => {
+  const ask = async (
+    aggregate: HistoryAggregate,
+    fromMs: number,
+    toMs: number,
+    { dueNotes = [], ...more }: Partial<StoreQuestion & { dueNotes: string[] }> = {},
+  ) => {
     const range = { fromMs: startMs + fromMs, toMs: startMs + toMs, nowMs: startMs + 100 * dayMs };
     const { series, notes } = await askStore(store, {
       devices,
@@ -48,10 +53,9 @@ async function open(...all: readonly Readings[]) {
       isGrouped: true,
       ...more,
     });
-    // A drawn meter can stay at a wrong reading, which then counts as a new meter.
     assert.deepEqual(
-      notes.filter((note) => !note.startsWith('a counter fell')),
-      [],
+      notes.map((note) => note.split(',')[0]),
+      dueNotes,
     );
     return series[0]?.values[aggregate]?.map(round);
   };
@@ -173,7 +177,10 @@ describe('the increase of a meter', () => {
       for (const [at, toMs] of cuts.slice(1).entries()) {
         const expected = calculateRange(samples, cuts[at] ?? 0, toMs);
         for (const name of ['increase', 'integral'] as const) {
-          const values = await ask(name, cuts[at] ?? 0, toMs, { every: [undefined, dayMs, 47 * minuteMs][seed % 3] });
+          const values = await ask(name, cuts[at] ?? 0, toMs, {
+            every: [undefined, dayMs, 47 * minuteMs][seed % 3],
+            dueNotes: name === 'increase' ? listDueNotes([samples], cuts[at] ?? 0, toMs) : [],
+          });
           const sum = values?.reduce<number>((all, value) => all + Number(value), 0) ?? 0;
           assert.ok(
             Math.abs(sum - expected[name]) < 1e-3,
