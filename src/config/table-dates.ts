@@ -19,7 +19,7 @@ const dateForms = [
 const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
 const clockForm =
   /^(\d\d?)(:\d\d(?::\d\d(?:[.,]\d{1,9})?)?)\s?(?:([ap])\.?m\.?)?\s?((?:[a-z]{1,4})?(?:[+-][\d:]{1,5})?)$/i;
-/** With two digits for the year, a wrong order takes the days for years, and so spreads the dates at least this far. */
+/** With two digits for the year, `ymd` takes the days of `dmy` for years, and so spreads the dates at least this far. */
 const wrongSpanYears = 10;
 const dateLengthMax = 64;
 
@@ -43,6 +43,8 @@ export class DateColumn {
   readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
   readonly #given: DateOrder | undefined;
   #example: string | undefined;
+  /** As `ymd`, all dates begin or end a month. Such readings do span many years. */
+  #isMonthly = true;
 
   constructor(given?: DateOrder) {
     this.#given = given;
@@ -51,8 +53,11 @@ export class DateColumn {
   /** The orders that the column can have. None if its dates contradict each other. */
   get orders(): readonly DateOrder[] {
     if (this.#given !== undefined) return [this.#given];
+    const fitting = [...this.#fitting.keys()];
     const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
-    return near.length > 0 ? near.map(([order]) => order) : [...this.#fitting.keys()];
+    // A long span rules out only the rare order: 31/12/14 to 31/12/25 are hardly twelve days of 2031.
+    const isYearLast = !this.#isMonthly && near.length > 0 && near.every(([order]) => order !== 'ymd');
+    return isYearLast ? fitting.filter((order) => order !== 'ymd') : fitting;
   }
 
   /** The first date whose meaning depends on the order. */
@@ -65,6 +70,7 @@ export class DateColumn {
     const valid = orders.filter((order) => meanings[order] !== undefined);
     if (valid.length === 0) return;
     if (findOnly(meanings, valid) === undefined) this.#example ??= text;
+    this.#isMonthly &&= isMonthBoundary(meanings.ymd);
     const possible = hasDots(text) && valid.includes('dmy') ? ['dmy'] : valid;
     for (const [order, years] of this.#fitting) {
       const year = Number(meanings[order]?.slice(0, 4));
@@ -90,6 +96,10 @@ export class DateColumn {
 function findOnly(meanings: Meanings, valid: readonly DateOrder[]): string | undefined {
   const [only, other] = new Set(valid.map((order) => meanings[order]));
   return other === undefined ? only : undefined;
+}
+
+function isMonthBoundary(iso = ''): boolean {
+  return /^\d+-(?:\d\d-[03]1|(?:0[469]|11)-30|02-2[89])/.test(iso);
 }
 
 /** Countries that write dates with dots put the day first. */

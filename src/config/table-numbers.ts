@@ -10,6 +10,9 @@ export interface NumberHints {
   readonly exact?: ReadonlySet<string> | undefined;
 }
 
+/** How many cells there are for each sign. */
+type Tally = Map<DecimalSign, number>;
+
 const signs: readonly DecimalSign[] = ['.', ','];
 const forms = {
   '.': /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([,'’\s])\d{3}(?:\1\d{3})*(?:\.\d+)?)$/i,
@@ -24,8 +27,9 @@ const columnsMax = 100_000;
 /** Finds the decimal separator of each column from all its numbers. Give it each one with `learn` before the first `read`. */
 export class TableNumbers {
   readonly #hints: NumberHints;
-  readonly #ofColumn = new Map<string, Set<DecimalSign>>();
-  readonly #ofTable = new Set<DecimalSign>();
+  /** `shown`: the cells that can have only this decimal separator. `open`: those such as `1.250`, by the sign in them. */
+  readonly #ofColumn = new Map<string, { readonly shown: Tally; readonly open: Tally }>();
+  readonly #ofTable: Tally = new Map();
 
   constructor(hints: NumberHints) {
     this.#hints = hints;
@@ -39,12 +43,18 @@ export class TableNumbers {
   /** Returns whether the cell is a number. */
   learn(column: string, cell: string): boolean {
     if (this.#isPlain(cell)) return true;
-    const [sign, other] = this.#findSigns(normalize(cell));
-    if (sign === undefined || other !== undefined) return sign !== undefined;
-    this.#ofTable.add(sign);
-    if (this.#ofColumn.get(column)?.add(sign) === undefined && this.#ofColumn.size < columnsMax) {
-      this.#ofColumn.set(column, new Set([sign]));
+    const text = normalize(cell);
+    const [sign, other] = this.#findSigns(text);
+    if (sign === undefined) return false;
+    if (!this.#ofColumn.has(column) && this.#ofColumn.size < columnsMax) {
+      this.#ofColumn.set(column, { shown: new Map(), open: new Map() });
     }
+    const own = this.#ofColumn.get(column);
+    if (other === undefined) {
+      // A number such as 1.200,5 proves that thousands are grouped.
+      const weight = text.includes(toOther(sign)) ? Infinity : 1;
+      for (const tally of [this.#ofTable, own?.shown]) count(tally, sign, weight);
+    } else if (/[.,]/.test(text)) count(own?.open, text.includes('.') ? '.' : ',', 1);
     return true;
   }
 
@@ -71,12 +81,28 @@ export class TableNumbers {
     if (!/[.,]/.test(text)) return '.';
     const usual = usualSigns[this.#hints.delimiter ?? ''];
     const own = this.#ofColumn.get(column);
-    const [sign, other] = own ?? this.#ofTable;
+    const shown = own !== undefined && own.shown.size > 0 ? own.shown : this.#ofTable;
+    const [sign, other] = shown.keys();
     if (sign === undefined) return [usual ?? '.'].find((one) => text.includes(one));
     if (other !== undefined) return undefined;
+    if (text.includes(sign)) return sign;
     // Another column may hold versions such as 1.2, so it does not make a number a thousand times larger against the delimiter.
-    return own !== undefined || text.includes(sign) || sign === (usual ?? sign) ? sign : undefined;
+    if (shown === this.#ofTable && usual === toOther(sign)) return undefined;
+    return isStray(sign, shown, own?.open) ? undefined : sign;
   }
+}
+
+/** A few cells such as `1,5` among many such as `1.250` may be typing errors. */
+function isStray(sign: DecimalSign, shown: Tally, open: Tally | undefined): boolean {
+  return 2 * (shown.get(sign) ?? 0) <= (open?.get(toOther(sign)) ?? 0);
+}
+
+function count(tally: Tally | undefined, sign: DecimalSign, weight: number): void {
+  tally?.set(sign, (tally.get(sign) ?? 0) + weight);
+}
+
+function toOther(sign: DecimalSign): DecimalSign {
+  return sign === '.' ? ',' : '.';
 }
 
 /** Full-width digits, the typographic minus, and `(3)` or `3-` for -3. */

@@ -1,5 +1,5 @@
 import { hashText } from '../../../core/hash.js';
-import { invalid } from './file-columns.js';
+import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';
 import { type RepeatedHour, RepeatedHours } from './repeated-hours.js';
 import type { FileOptions } from './file-options.js';
@@ -30,16 +30,17 @@ export async function openTable(table: Table, options: FileOptions): Promise<Rea
       options.onSurvey?.(items.at(-1)?.line ?? 0);
     }
   };
-  let order = new RowOrder(reader);
+  let order = new RowOrder(reader, table.columns);
   await visit((row) => {
     reader.learn(row);
     if (!reader.times.dependsOnFile) order.add(row);
   });
   if (reader.times.dependsOnFile) {
     reader.times.checkOrder();
-    order = new RowOrder(reader);
+    order = new RowOrder(reader, table.columns);
     await visit((row) => order.add(row));
   }
+  order.skipped.check();
   const isTitled = table.columns.some(({ role, title }) => role === 'time' && isTimeTitle(title));
   if (!isTitled && (options.timeColumn ?? []).length === 0) order.checkRepeats();
   const hours = order.hours.resolve(options.repeatedHour);
@@ -62,6 +63,7 @@ async function* readRows(
 /** Compares the times of the rows of each series. */
 class RowOrder {
   readonly hours = new RepeatedHours();
+  readonly skipped: SkippedColumns;
   readonly #reader: RowReader;
   /** The hash of the last row of each series and time. */
   readonly #hashes = new Map<string, number>();
@@ -69,7 +71,8 @@ class RowOrder {
   #repeats = 0;
   #repeatLine: number | undefined;
 
-  constructor(reader: RowReader) {
+  constructor(reader: RowReader, columns: readonly FileColumn[]) {
+    this.skipped = new SkippedColumns(columns);
     this.#reader = reader;
   }
 
@@ -79,6 +82,7 @@ class RowOrder {
     if (found === undefined) return;
     const { series, timesMs, clockMs } = found;
     if (clockMs !== undefined) this.hours.add(series, { line, clockMs }, timesMs.length > 1);
+    if (timesMs.length === 1) this.skipped.add(`${timesMs[0]} ${series}`, row);
     if (timesMs.length > 1 || this.#hashes.size + this.#repeats >= comparedMax) return;
     this.#first ??= row;
     const [key, hash] = [`${timesMs[0]} ${series}`, hashText(cells.map(cellToText).join())];
@@ -102,5 +106,39 @@ class RowOrder {
     if (this.#first !== undefined) yield `times: ${this.#reader.times.describe(this.#first.cells)}`;
     if (this.#repeats === 0) return;
     yield `warning: at least ${this.#repeats} rows have the device and time of an earlier one, such as line ${this.#repeatLine}; the later value counts, unless you tell them apart with --rename TITLE=device or TITLE=property`;
+  }
+}
+
+/** Finds readings that only a skipped column beside `property` tells apart, such as a channel. */
+class SkippedColumns {
+  readonly #columns: readonly FileColumn[];
+  readonly #titles: readonly string[];
+  /** The hashes of the first row of each series and time. Rows beyond `comparedMax` are only looked up. */
+  readonly #hashes = new Map<string, readonly [skipped: number, read: number]>();
+  #clashLine: number | undefined;
+
+  constructor(columns: readonly FileColumn[]) {
+    const isLong = columns.some(({ role }) => role === 'property');
+    this.#columns = columns;
+    this.#titles = columns.filter(({ role }) => isLong && role === 'skipped').map(({ title }) => title);
+  }
+
+  add(key: string, { line, cells }: TableRow): void {
+    if (this.#titles.length === 0) return;
+    const hash = (isSkipped: boolean): number =>
+      hashText(cells.filter((_, at) => (this.#columns[at]?.role === 'skipped') === isSkipped).join());
+    const known = this.#hashes.get(key);
+    if (known === undefined) {
+      if (this.#hashes.size < comparedMax) this.#hashes.set(key, [hash(true), hash(false)]);
+    } else if (known[0] !== hash(true) && known[1] !== hash(false)) this.#clashLine ??= line;
+  }
+
+  /** Throws `invalid-value` if one of them would overwrite another. */
+  check(): void {
+    if (this.#clashLine === undefined) return;
+    throw invalid(
+      `line ${this.#clashLine} would overwrite an earlier reading with another ${this.#titles.join(' or ')}: ` +
+        'make that column part of the property, give --rename TITLE=device, or remove it',
+    );
   }
 }

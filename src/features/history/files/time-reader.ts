@@ -17,6 +17,11 @@ export interface RowTime {
   readonly clockMs?: number;
 }
 
+interface Zone {
+  readonly name: string;
+  readonly offsetAt: Offsets;
+}
+
 const dayMs = 86_400_000;
 /** The number that each date system of spreadsheets has for 1970-01-01. */
 const epochDays = { days1900: 25_569, days1904: 24_107 };
@@ -38,7 +43,7 @@ export class TimeReader {
   readonly #isMs: boolean;
   readonly #dates: DateColumn;
   readonly #epochDay: number | undefined;
-  readonly #zone: { readonly name: string; readonly offsetAt: Offsets } | undefined;
+  readonly #zone: Zone | undefined;
   /** Whether a count cannot be a date without separators, so that no other one is. */
   #hasEpoch: boolean;
   #hasYearFirst = false;
@@ -55,7 +60,7 @@ export class TimeReader {
     this.#hasEpoch = this.#isMs;
     this.#dates = new DateColumn(countsDays ? undefined : format);
     this.#epochDay = countsDays ? epochDays[format] : undefined;
-    this.#zone = findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]) ?? named;
+    this.#zone = chooseZone(named, findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]));
   }
 
   /** True if rows have changed the meaning of other rows. */
@@ -140,7 +145,13 @@ export class TimeReader {
   }
 }
 
-function findTitleZone(column: FileColumn | undefined): { name: string; offsetAt: Offsets } | undefined {
+/** The flag wins, because a title such as `Time (GMT)` often stays through the summer. */
+function chooseZone(named: Zone | undefined, titled: Zone | undefined): Zone | undefined {
+  if (named === undefined || titled === undefined) return named ?? titled;
+  return { ...named, name: `${named.name} from --zone, instead of ${titled.name}` };
+}
+
+function findTitleZone(column: FileColumn | undefined): Zone | undefined {
   const zone = titleZone.exec(column?.title ?? '')?.[1]?.replace(' ', '') ?? '';
   const offsetMs = findWrittenTime(`2000-01-01T${findClock(`00:00${zone}`)}`)?.offsetMs;
   return offsetMs === undefined ? undefined : { name: `${zone} as the title says`, offsetAt: () => offsetMs };

@@ -503,8 +503,9 @@ describe('an export of another system', () => {
   };
 
   for (const [text, options] of [
-    ['Date/time UTC,t\n2026-01-31 08:00,2'],
-    ['"Date Time, GMT-04:00",t\n1/31/26 04:00:00 AM,2'],
+    ['Date/time UTC,t\n2026-01-31 08:00,2', { zone: undefined }],
+    ['Time (GMT),t\n2026-01-31 09:00,2'],
+    ['"Date Time, GMT-04:00",t\n1/31/26 04:00:00 AM,2', { zone: undefined }],
     ['"Hour\nStart",t\n31 Jan 2026 09:00,2'],
     ['t, Start, End\n2, 2026-01-31T08:00Z, 2026-01-31T08:30Z'],
     ['Name,Hall\nFrom,2026-01-01\n\nDATE,START TIME,END TIME,t\n31-01-2026,09:00,09:14,$2.00'],
@@ -528,6 +529,9 @@ describe('an export of another system', () => {
       ['day,t\n01/02/2026,1\n02/02/2026,1', /2026-02-01 \(dmy\) or 2026-01-02 \(mdy\).*--date-format/],
       ['day,t\n01/02/2026,1\n13/02/2026,1\n02/13/2026,1', /different orders.*--date-format/],
       ['day,meter,t\n2026-01-31,a,1\n2026-01-31,b,2', /line 3.*--rename/],
+      ['day,t\n31/12/14,1\n31/12/25,2', /2014-12-31 \(dmy\) or 2031-12-14 \(ymd\).*--date-format/],
+      ['day,t\n14/12/31,1\n25/12/31,2', /--date-format/],
+      ['time,property,channel,value\n2026-01-31,t,1,20\n2026-01-31,t,2,30', /line 3 would overwrite.*channel/],
     ] as const) {
       await assert.rejects(openCsv(text, local), flag);
     }
@@ -556,7 +560,7 @@ describe('an export of another system', () => {
         fc.array(fc.integer({ min: -1e7, max: 1e7 })),
         fc.constantFrom('en', 'de', 'fr', 'de-CH'),
         async (eighths, locale) => {
-          const numbers = [1250, ...eighths.map((one) => one / 8), 0.5];
+          const numbers = [1250, ...eighths.map((one) => one / 8), 1000.5];
           const rows = numbers.map((t) => `${timeMs}\t${t.toLocaleString(locale)}\n`);
           assert.deepEqual(
             await fromCsv(`time\tt\n${rows.join('')}`, local),
@@ -566,6 +570,21 @@ describe('an export of another system', () => {
       ),
       fuzzRuns(20),
     ));
+
+  it('does not take the days of one month for years', async () => {
+    assert.deepEqual(await timesOf(['14/01/26 09:00', '31/01/26 09:00']), [timeMs - 17 * 86_400_000, timeMs]);
+  });
+
+  it('does not multiply a column by 1,000 for one stray separator', async () => {
+    for (const cells of [
+      ['1.250', '2.375', '1,5'],
+      ['1,250', '2,375', '1.5'],
+      ['1.250', '2.375', ';1,5'],
+    ]) {
+      const rows = await fromCsv(`time;t;u\n${cells.map((cell) => `${timeMs};${cell}\n`).join('')}`, local);
+      assert.match(rows.slice(0, 2).join(), /^2: t: 1.250 has two meanings.*3: t: 2.375 has two meanings/);
+    }
+  });
 
   it('keeps both hours of the night in which the clocks go back, in either order of the rows', async () => {
     for (const stepMs of [900_000, 3_600_000]) {
