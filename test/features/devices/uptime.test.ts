@@ -3,16 +3,29 @@ import { uptimeOf } from '../../../src/features/devices/api/uptime.js';
 import { Plant } from '../../state/resources/plant.js';
 
 describe('the uptime for devices', () => {
-  it('lacks the time in which the only gateway admits nobody, also at a node without one', async () => {
+  it('lacks the time in which the only gateway admits nobody, but not for a connected device', async () => {
     const plant = await Plant.of({ a: {}, b: {} });
     const [gateway, other] = [uptimeOf(plant.node('a')), uptimeOf(plant.node('b'))];
     gateway.addGateway();
     await plant.pass(40_000);
-    assert.deepEqual([other.findDelayMs(20_000, 0), other.awaitsDevices()], [0, false]);
+    assert.deepEqual([other.findDelayMs(20_000, 0, true), other.awaitsDevices()], [0, false]);
     const end = gateway.addOverloadCheck(() => true);
     await plant.pass(60_000);
     end();
     await plant.pass(10_000);
-    assert.deepEqual([Math.round(other.findDelayMs(90_000, 0) / 10_000), other.awaitsDevices()], [6, true]);
+    assert.equal(Math.round(other.findDelayMs(90_000, 0, true) / 10_000), 6);
+    assert.deepEqual([other.findDelayMs(90_000, 0, false), other.awaitsDevices()], [0, false]);
+  });
+
+  it('goes on an hour after the last gateway was removed', async () => {
+    const plant = await Plant.of({ a: {} });
+    const uptime = uptimeOf(plant.node('a'));
+    const remove = uptime.addGateway();
+    await plant.pass(40_000);
+    remove();
+    await plant.pass(3_500_000);
+    assert.deepEqual([uptime.findDelayMs(20_000, 3_490_000, true) > 3_490_000, uptime.awaitsDevices()], [true, true]);
+    await plant.pass(200_000);
+    assert.deepEqual([uptime.findDelayMs(20_000, 3_690_000, true) > 3_690_000, uptime.awaitsDevices()], [false, false]);
   });
 });

@@ -13,12 +13,12 @@ import { returnMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
 export interface Uptime {
   /** A gateway runs on this node, until the result is called. */
   addGateway(): Unlisten;
-  /** The node does not count as listening while `isOverloaded` says that logins wait, until the result is called. */
+  /** The node admits no device while `isOverloaded` says that logins wait, until the result is called. */
   addOverloadCheck(isOverloaded: () => boolean): Unlisten;
   /** This node has such timers, so it stores the uptime from now on. */
   persist(): void;
   /** By how much to postpone a wait of `waitMs` that has been due for `overdueMs`. Ask again then, because the outage may still last. */
-  findDelayMs(waitMs: number, overdueMs: number): number;
+  findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number;
   /** True during an outage, and afterwards until devices have had time to reconnect. */
   awaitsDevices(): boolean;
 }
@@ -26,7 +26,7 @@ export interface Uptime {
 /** Created with the device directory, or with the first alarm about devices. */
 export const uptimeOf = perNode('uptime for devices', (host): Uptime => new NodeUptime(host));
 
-/** A node offers it while it is ready, with the id `gateway` if it has one. The spans are relative to the moment of the answer, because clocks differ. */
+/** A node offers it while it is ready, with the id `gateway` if it has one, and `-busy` behind the id while logins wait. The spans are relative to the moment of the answer, because clocks differ. */
 const contract = defineService('scalebus.uptime', {
   version: '1.0.0',
   methods: { read: call<undefined, readonly Span[]>({ idempotent: true }) },
@@ -37,6 +37,12 @@ const tickMs = 1000;
 const saveMs = 10_000;
 /** A process that has missed its ticks for this long was suspended, and has not listened. */
 const stallMs = 10_000;
+/** A gateway may have been removed for good. After this time any ready node counts as listening, because devices also report through edges, bridges and programs. */
+const gatewayAwaitedMs = 3_600_000;
+/** A gateway that restarts within this time causes no warning. */
+const restartMs = 60_000;
+const noGatewayText =
+  'no node listens for devices any more, so their timeouts and alarms wait for up to an hour: start the broker or the listener again';
 
 class NodeUptime implements Uptime {
   readonly #host: FeatureHost;
@@ -48,8 +54,7 @@ class NodeUptime implements Uptime {
   #asked: ReadonlySet<string> = new Set();
   #openCalls = 0;
   #gatewayCount = 0;
-  /** Until then any ready node counts as listening, because devices also report through edges, bridges and programs. */
-  #hasSeenGateway = false;
+  #gatewaySeenAt = -Infinity;
   #isUp = false;
   #updatedAt: number;
   #saveAt = Infinity;
@@ -85,19 +90,23 @@ class NodeUptime implements Uptime {
     if (this.#saveAt === Infinity) this.#saveAt = -Infinity;
   }
 
-  findDelayMs(waitMs: number, overdueMs: number): number {
+  findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number {
     const now = this.#host.parts.clock.now();
     // After a stall, the timers of devices can fire before the tick.
     if (now - this.#updatedAt > stallMs) this.#update();
     const dueAt = now - overdueMs;
-    const endAt = this.#known.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt);
+    const endAt = this.#known.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
+    const lacksGateway = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
+    if (lacksGateway && endAt > now) this.#faults.warn(noGatewayText, '', {});
     // A peer may yet say that it has listened meanwhile.
     const lookMs = this.#isUp && this.#openCalls === 0 ? Infinity : returnMs;
     return Math.ceil(Math.min(endAt, now + lookMs) - dueAt);
   }
 
   awaitsDevices(): boolean {
-    return !this.#isUp || this.#host.parts.clock.now() < (this.#known.spans.at(-1)?.[0] ?? 0) + returnMs;
+    const upAt = this.#known.spans.at(-1)?.[0] ?? 0;
+    const backAt = this.#known.findEndMs(upAt, upAt + returnMs, this.#updatedAt, true);
+    return !this.#isUp || this.#host.parts.clock.now() < backAt;
   }
 
   #update(): void {
@@ -105,13 +114,17 @@ class NodeUptime implements Uptime {
     const now = parts.clock.now();
     this.#advertise();
     const offers = clusterParts.rpc.instances(contract);
-    const hasGateway = offers.some(({ id }) => id === 'gateway');
+    const gateways = offers.filter(({ id }) => id.startsWith('gateway'));
     const hasStalled = now - this.#updatedAt > stallMs;
     const asked = this.#isUp && !hasStalled ? this.#asked : undefined;
-    this.#hasSeenGateway ||= hasGateway;
-    this.#isUp = this.#hasSeenGateway ? hasGateway : offers.length > 0;
+    if (gateways.length > 0) this.#gatewaySeenAt = now;
+    const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : offers;
+    this.#isUp = listening.length > 0;
     if (this.#isUp) {
-      this.#known.add([[hasStalled ? now : this.#updatedAt, now]]);
+      const fromAt = hasStalled ? now : this.#updatedAt;
+      this.#known.add([[fromAt, now]]);
+      // It lasts beyond the next tick, or a timer could end between two ticks.
+      if (listening.every(({ id }) => id.endsWith('-busy'))) this.#known.addQueue([fromAt, now + 2 * tickMs]);
       this.#asked = new Set(offers.map(({ node }) => node));
       for (const node of this.#asked) if (node !== name && asked?.has(node) !== true) void this.#ask(node);
     }
@@ -121,12 +134,17 @@ class NodeUptime implements Uptime {
 
   #advertise(): void {
     const role = this.#gatewayCount > 0 ? 'gateway' : 'node';
-    const isOverloaded = [...this.#overloadChecks].some((check) => check());
-    const id = readinessOf(this.#host).isReady && !isOverloaded ? role : undefined;
-    if (id === this.#offer?.id) return;
-    this.#offer?.stop();
+    const load = [...this.#overloadChecks].some((check) => check()) ? '-busy' : '';
+    const id = readinessOf(this.#host).isReady ? role + load : undefined;
+    const earlier = this.#offer;
+    if (id === earlier?.id) return;
     this.#offer = undefined;
-    if (id === undefined) return;
+    // The new offer comes first, because a peer would take a gap for an outage.
+    if (id !== undefined) this.#register(id);
+    earlier?.stop();
+  }
+
+  #register(id: string): void {
     const read = (): readonly Span[] => {
       this.#update();
       return shift(this.#known.spans, -this.#updatedAt);

@@ -330,7 +330,7 @@ export class HeldDevices {
       if (held.state === 'ended') return;
       if (held.heardAt > heardAt) return this.#watchSilence(held);
       const overdueMs = Math.max(0, clock.now() - heardAt - quietMs);
-      const lostMs = uptime.findDelayMs(quietMs, overdueMs);
+      const lostMs = uptime.findDelayMs(quietMs, overdueMs, !held.isConnected);
       if (lostMs > overdueMs) this.#watchSilence(held, lostMs);
       else if (held.onlineForMs === undefined) this.#change(held, 'silent');
       else this.#drop(held, 'silent');

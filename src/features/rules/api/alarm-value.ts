@@ -58,6 +58,11 @@ export function findStateText(value: unknown): string | undefined {
   return typeof reason === 'string' ? `${state} (${reason})` : state;
 }
 
+/** Whether a value is the state of a device that has lost its connection. A connected device is silent without a `reason`. */
+export function isDisconnected(value: unknown): boolean {
+  return findStateText(value) !== undefined && typeof readField(value, 'reason') === 'string';
+}
+
 /** Bytes that have come as JSON are `{ base64 }`. */
 function findPayloadText(value: unknown): string | undefined {
   const base64 = readField(value, 'base64');

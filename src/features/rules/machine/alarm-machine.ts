@@ -139,7 +139,7 @@ export class AlarmMachine {
   #raiseDueMs(state: KeyState, sinceMs: number, wait: AlarmWait | undefined): number {
     const dueMs = endOfWait(state, sinceMs, wait);
     if (dueMs === Infinity || !this.#rule.isOfDevices) return dueMs;
-    return this.#effects.extendWait?.(dueMs, dueMs - sinceMs) ?? dueMs;
+    return this.#effects.extendWait?.(dueMs, dueMs - sinceMs, state.cause) ?? dueMs;
   }
 
   /** When the first timer ends. Most keys have no active alarm, and each event asks. */

@@ -39,7 +39,7 @@ export interface RuleEffects {
   /** Without it the reason of an alarm has no titles and units. */
   readonly findModel?: Raise['findModel'];
   /** When a wait for a device ends, if the downtime of the cluster does not count. Without it that is `dueMs`. */
-  readonly extendWait?: ((dueMs: number, waitMs: number) => number) | undefined;
+  readonly extendWait?: ((dueMs: number, waitMs: number, cause: RuleMessage | undefined) => number) | undefined;
   /** Without it no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }

@@ -20,6 +20,7 @@ import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { KeyTimers, quietMs } from './key-timers.js';
 import type { UnreadLatest } from './latest-values.js';
+import { isDisconnected } from '../api/alarm-value.js';
 import { NewestReadings } from './newest-readings.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
@@ -102,9 +103,10 @@ export class RuleState {
       findMute: deps.findMute,
       findDevice: deps.findDevice,
       findModel: deps.findModel,
-      extendWait: (dueMs, waitMs) => {
+      extendWait: (dueMs, waitMs, cause) => {
         const overdueMs = this.time.now() - dueMs;
-        return overdueMs < 0 ? dueMs : dueMs + (deps.openUptime?.().findDelayMs(waitMs, overdueMs) ?? 0);
+        if (overdueMs < 0) return dueMs;
+        return dueMs + (deps.openUptime?.().findDelayMs(waitMs, overdueMs, isDisconnected(cause?.value)) ?? 0);
       },
     };
     const wake = (): void => NodeTurn.of(deps.clock).due.begin(this.#wakeSome);

@@ -34,4 +34,29 @@ describe('a wait for a device', () => {
   it('does not grow by a time in which another node has listened', () => {
     assert.equal(findEnd([third, first, [80, 610]], [50, 250], 900), 250);
   });
+
+  it('ends although short outages keep coming', () => {
+    const spans = Array.from({ length: 90 }, (_, at): Span => [20 * at, 20 * at + 19]);
+    assert.equal(findEnd(spans, [0, 60], 1799), 60 + 300 + 18);
+  });
+
+  it('grows by the length of queues of logins, up to five minutes, and not for a connected device', () => {
+    const known = new UptimeSpans(0);
+    known.add([[0, 900_000]]);
+    const ends = (): number[] => [true, false].map((needsLogin) => known.findEndMs(0, 50_000, 900_000, needsLogin));
+    for (let atMs = 0; atMs < 900_000; atMs += 20_000) known.addQueue([atMs, atMs + 2000]);
+    assert.deepEqual(ends(), [56_000, 50_000]);
+    known.addQueue([0, 900_000]);
+    assert.deepEqual(ends(), [350_000, 50_000]);
+  });
+
+  it('grows by the queue after an outage, which has ended all connections', () => {
+    const known = new UptimeSpans(0);
+    known.add([
+      [0, 40_000],
+      [100_000, 900_000],
+    ]);
+    known.addQueue([100_000, 160_000]);
+    assert.equal(known.findEndMs(0, 50_000, 900_000), 190_000);
+  });
 });
