@@ -149,9 +149,9 @@ export class LiveAccess implements Access {
   #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
+    const ofTenant = tenant?.deviceProtocols === true ? this.topics.ofTenants : undefined;
     // A tenant has its own topics, where these prefixes mean nothing.
-    const [edgePrefixes, topics] =
-      tenant === undefined ? [this.#edgePrefixes, this.topics] : [undefined, this.topics.ofTenants];
+    const [edgePrefixes, topics] = tenant === undefined ? [this.#edgePrefixes, this.topics] : [undefined, ofTenant];
     const scope = { tenant, prefix, devices, edgePrefixes, topics, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
       name,

@@ -10,7 +10,7 @@ import type { ClusterTopics } from './topic-owners.js';
 /** The part of the cluster that a principal lives in. No right reaches beyond it. */
 export interface Scope {
   /** Its rights, its prefix and its devices have the names of this tenant. */
-  readonly tenant?: Pick<Tenant, 'name' | 'quotas' | 'phase'> | undefined;
+  readonly tenant?: Pick<Tenant, 'name' | 'quotas' | 'phase' | 'deviceProtocols'> | undefined;
   /** Stands before its topics, such as `/hall1`. Its rights name topics without it. */
   readonly prefix?: string | undefined;
   /** Its only devices. */

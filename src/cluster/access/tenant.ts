@@ -1,5 +1,5 @@
 import type { Resolved } from '../../config/field.js';
-import { count, fields, list, size, text } from '../../config/kinds.js';
+import { boolean, count, fields, list, size, text } from '../../config/kinds.js';
 import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
 import { quotaFields } from './quota-fields.js';
 import { toClusterName } from '../../core/tenant-names.js';
@@ -25,6 +25,8 @@ export const tenantFields = fields({
     }),
     { expected: "a list of texts, such as ['https://hooks.example.com']" },
   ),
+  /** Whether its devices also speak the profiles of the broker, and ThingsBoard. Otherwise their topics are ordinary MQTT topics. @defaultValue `false` */
+  deviceProtocols: boolean(),
   /** Its devices that have an entry, in the whole cluster. @defaultValue no limit */
   registeredDevicesMax: count({ least: 0 }),
   /** The most that each of its streams keeps. */

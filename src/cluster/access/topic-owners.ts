@@ -152,7 +152,7 @@ function takesParent({ owner: { parentProduct }, device }: Entry, parent: string
 /** The topics of the protocols that the brokers of the cluster speak. They change without a revocation, so code that keeps a decision MUST listen. */
 export class ClusterTopics {
   readonly changed: Listeners<void> = new Listeners();
-  /** @internal The same for the accounts of tenants. */
+  /** @internal The same for the accounts of tenants with `deviceProtocols`. */
   readonly ofTenants: { protocols: readonly TopicOwners[] } = { protocols: [] };
   #protocols: readonly TopicOwners[] = [];
 

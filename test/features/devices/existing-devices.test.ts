@@ -49,7 +49,9 @@ describe('the tutorial on existing devices, with a long stop', () => {
     it(`tells ${tenant ?? 'the operator'} of the warm fridge, and of only the one that stays away`, async () => {
       const site = await ReceiverSite.start();
       const { plant, posted } = site;
-      await site.apply("{ kind: tenant, name: acme, allowedOrigins: ['http://127.0.0.1:9000'] }");
+      await site.apply(
+        "{ kind: tenant, name: acme, deviceProtocols: true, allowedOrigins: ['http://127.0.0.1:9000'] }",
+      );
       await startBroker(site);
       const sources = Array.from(['fridge.yaml', 'staff.yaml'], (file) => ({
         file,

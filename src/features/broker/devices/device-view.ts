@@ -111,6 +111,11 @@ export class DeviceView implements DeviceClient {
     return findPass(this.#principal);
   }
 
+  get speaksOnlyJson(): boolean {
+    const { tenant } = this.#principal.scope;
+    return tenant !== undefined && tenant.deviceProtocols !== true;
+  }
+
   /** Commands that wait to be sent or acknowledged. */
   get commandCount(): number {
     return this.#window?.size ?? 0;
@@ -189,7 +194,7 @@ export class DeviceView implements DeviceClient {
   /** Whether the client may publish on a topic that is not its own, because `onMessage` checks the device. Wills and delayed messages have no such check. */
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
-    if (!topic.startsWith(this.#root)) return false;
+    if (this.speaksOnlyJson || !topic.startsWith(this.#root)) return false;
     const own = this.#toOwn(topic);
     if (this.#findChild?.(own) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(own);
     const { devices } = principal.scope;
@@ -261,7 +266,8 @@ export class DeviceView implements DeviceClient {
 
   /** All devices use the topic, or the client may only ask for a secret. So the messages are between it and the gateway. */
   isPrivate(topic: string): boolean {
-    return this.#isEnrolling || this.#devices.isPrivateTopic?.(this.#toOwn(topic), this.tenant) === true;
+    if (this.#isEnrolling) return true;
+    return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#toOwn(topic), this.tenant) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */

@@ -43,7 +43,14 @@ export class DeviceRights {
     return hasOwnTopics(user) || this.#ownersOf(user)?.hasSender(toOwnName(user)) === true;
   }
 
+  /** False for the device of a tenant that speaks only JSON. */
+  hasProtocols(device: string): boolean {
+    const tenant = findTenant(device);
+    return tenant === undefined || this.#node.parts.access.findTenant(tenant)?.deviceProtocols === true;
+  }
+
   #ownersOf(device: string): TopicOwners | undefined {
+    if (!this.hasProtocols(device)) return undefined;
     return findTenant(device) === undefined ? this.#owners : this.#ownersInTenants;
   }
 
@@ -98,7 +105,9 @@ export class DeviceRights {
 
   #refuseTopic(device: string, use: string, topic: string, owners: TopicOwners | undefined): false {
     const other =
-      findTenant(device) === undefined ? ', or map this one to it in a profile' : ', or ask the operator for a profile';
+      findTenant(device) === undefined
+        ? ', or map this one to it in a profile'
+        : ', or ask the operator for a profile and for deviceProtocols: true in the tenant';
     const remedy =
       owners?.claims(topic) === true
         ? 'it is for another device, and a parent needs viaProduct in the profile'

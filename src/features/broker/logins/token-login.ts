@@ -30,8 +30,11 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   const rights = new DeviceRights({ node, protocol });
   const byToken = rights.withClientIds(
     checkTokens(node, {
-      isDevice: (user) => rights.isDevice(user),
-      of: (device, pass) => (givesOwnTopics ? rights.of(device, pass, isThingsBoard ? shared : undefined) : shared),
+      isDevice: (user) => rights.isDevice(user) && (givesOwnTopics || rights.hasProtocols(user)),
+      of: (device, pass) =>
+        givesOwnTopics
+          ? rights.of(device, pass, isThingsBoard && rights.hasProtocols(device) ? shared : undefined)
+          : shared,
     }),
   );
   return (attempt) => {

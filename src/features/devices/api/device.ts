@@ -49,6 +49,8 @@ export interface DeviceClient {
   readonly hasOtherTopics?: boolean | undefined;
   /** The tenant of its login. `allows` then gets the tenant's own names. */
   readonly tenant?: string | undefined;
+  /** @internal Its tenant lacks `deviceProtocols`. */
+  readonly speaksOnlyJson?: boolean | undefined;
   /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
   readonly takesCommands?: boolean | undefined;
   /** From its admission. */

@@ -23,6 +23,7 @@ export class GuardedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly #protocol: DeviceProtocol;
   readonly #logger: Logger;
+  readonly #onlyJson = new TenantProtocol({});
   #ofTenants: DeviceProtocol | undefined;
 
   constructor(protocol: DeviceProtocol, logger: Logger) {
@@ -80,7 +81,8 @@ export class GuardedProtocol implements DeviceProtocol {
     }
   }
 
-  #of({ tenant }: Pick<DeviceClient, 'tenant'>): DeviceProtocol {
+  #of({ tenant, speaksOnlyJson }: Pick<DeviceClient, 'tenant' | 'speaksOnlyJson'>): DeviceProtocol {
+    if (speaksOnlyJson === true) return this.#onlyJson;
     return tenant === undefined ? this.#protocol : (this.#ofTenants ??= new TenantProtocol(this.#protocol));
   }
 

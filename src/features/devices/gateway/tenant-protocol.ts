@@ -25,7 +25,7 @@ export class TenantProtocol implements DeviceProtocol {
   /** Protocols keep their state by the client, so each has one view. JSON alone needs none. */
   readonly #views: WeakMap<DeviceClient, DeviceClient> | undefined;
 
-  constructor({ forTenants = [] }: DeviceProtocol) {
+  constructor({ forTenants = [] }: Pick<DeviceProtocol, 'forTenants'>) {
     const hasOthers = forTenants.length > 0;
     this.#inner = hasOthers ? new CombinedProtocol([createFirstJson(forTenants), ...forTenants]) : new JsonProtocol();
     this.#views = hasOthers ? new WeakMap() : undefined;

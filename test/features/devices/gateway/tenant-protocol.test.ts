@@ -39,6 +39,11 @@ describe('the devices of a tenant', function suite() {
 
   before(async () => {
     site = await TenantSite.start();
+    await site.plant.apply(
+      ...['acme', 'zeta'].map((name) => `{ kind: tenant, name: ${name}, deviceProtocols: true }`),
+      '{ kind: tenant, name: plain }',
+      `{ kind: account, name: north, tenant: plain, ${allRights}, devices: [meter/m1] }`,
+    );
     await site.apply(
       'admin@acme',
       `{ kind: account, name: north, ${allRights}, devices: [meter/m1] }`,
@@ -78,6 +83,16 @@ describe('the devices of a tenant', function suite() {
     assert.match(await command(meter, 'tenant--acme.meter/m1', 'reset'), / plant\/m1\/do\/reset/);
     assert.deepEqual(await send(meter, 'meter/m1/report'), ['acme meter/m1']);
     assert.deepEqual(await send(meter, 'plant/m2/data'), []);
+  });
+
+  it('leave those topics to the programs of a tenant without deviceProtocols', async () => {
+    const [writer, reader] = [await connect('north@plain', 'writer'), await connect('north@plain', 'reader')];
+    for (const topic of ['plant/m1/data', 'plant/m2/data', 'v1/devices/me/telemetry']) {
+      await subscribe(reader, topic);
+      assert.deepEqual(await send(writer, topic), []);
+      assert.ok(reader.take().join().includes(topic), topic);
+    }
+    assert.deepEqual(await send(writer, 'meter/m1/report'), ['plain meter/m1']);
   });
 
   it('take the commands of Tasmota, whose filter looks like that of a JSON device', async () => {
