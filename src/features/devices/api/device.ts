@@ -420,7 +420,7 @@ export interface DeviceProtocol {
   readonly topics?: readonly TopicOwner[] | undefined;
   /** @internal The topics that its devices have announced so far. It returns the same list until they change. */
   readonly listAnnounced?: (() => readonly TopicOwner[]) | undefined;
-  /** @internal The products for whose reports it declares a time. */
+  /** @internal The products for whose reports it declares a time. `*` if the topic names the product. */
   readonly timedProducts?: readonly string[] | undefined;
   /** @internal Its parts that the clients of tenants can use beside JSON. They get the tenant's own names, so they MUST keep their state by client or by tenant. */
   readonly forTenants?: readonly DeviceProtocol[] | undefined;

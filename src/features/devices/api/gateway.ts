@@ -12,6 +12,7 @@ import { deviceRevocationsOf, loadDevices } from './directory.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import { historyNotesOf } from './history-notes.js';
 import { productsOf } from './node-products.js';
+import { offerTimedProducts } from './timed-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
@@ -198,6 +199,7 @@ export async function openGateway(
     },
     rest,
   );
+  offerTimedProducts(node, options.protocol?.timedProducts);
   let metrics: CounterMetrics | undefined;
   return {
     component,

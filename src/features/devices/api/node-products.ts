@@ -9,8 +9,6 @@ export const productsOf = perNode('products', () => new Products());
 export class Products {
   /** Called after a product was added. */
   readonly added: Listeners<void> = new Listeners();
-  /** @internal The products whose readings get their time from a profile of this node. */
-  readonly timed: Set<string> = new Set();
   /** The newest of a name comes first. */
   readonly #versions = new Map<string, readonly Product[]>();
   #changes = 0;

@@ -113,7 +113,6 @@ export class DeviceGateway implements Startable {
     const { clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
-    for (const product of deps.protocol.timedProducts ?? []) deps.products?.timed.add(product);
     this.#log = new LimitedLog(logger, clock);
     this.partName = `gateway ${deps.component.kind}`;
     const protocol = new GuardedProtocol(deps.protocol, logger);

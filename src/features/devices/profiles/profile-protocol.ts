@@ -51,8 +51,9 @@ export class ProfileProtocol implements DeviceProtocol {
     this.name = profile.product ?? 'profile';
     this.filters = widestFilters(profile.topics.filter(({ isSkipped }) => !isSkipped).map(({ topic }) => topic.filter));
     this.topics = profileToOwners(profile);
-    const isTimed = profile.topics.some(({ time }) => time !== undefined);
-    this.timedProducts = isTimed && profile.product !== undefined ? [profile.product] : [];
+    this.timedProducts = profile.topics
+      .filter(({ time }) => time !== undefined)
+      .map(({ topic }) => (topic.names.includes('product') ? '*' : (profile.product ?? '*')));
     this.#profile = profile;
     const ofChildren = profile.topics.filter(
       ({ online, via, topic }) => online && (via ?? topic.names.includes('via')),

@@ -19,10 +19,11 @@ export function listArrivalProducts(text: string): readonly string[] {
 
 /** The warning for a rule with these products of `listArrivalProducts`. `timed` are the products whose readings have their own time. */
 export function findArrivalWarning(products: readonly string[], timed: ReadonlySet<string>): string | undefined {
-  const [product] = products.includes('*') ? timed : products.filter((name) => timed.has(name));
-  if (product === undefined) return undefined;
+  const product = [...timed].find((name) => name !== '*' && (products.includes('*') || products.includes(name)));
+  if (products.length === 0 || (product === undefined && !timed.has('*'))) return undefined;
+  const readings = product === undefined ? 'readings that come through a profile' : `the readings of ${product}`;
   return (
-    `the readings of ${product} have their own time, but the running rule uses their arrival, so for late ones its results differ from ` +
+    `${readings} have their own time, but the running rule uses their arrival, so for late ones its results differ from ` +
     'the history and from rule try --from. Add "time: value.timeMs", which resets its state once'
   );
 }

@@ -9,6 +9,7 @@ import type { ResourceDocument, ResourceKind } from '../../../host/resource-kind
 import { productsOf } from '../../devices/api/node-products.js';
 import { readProductDocument } from '../../devices/api/product-document.js';
 import type { ThingModel } from '../../devices/api/product.js';
+import { listTimedByProfiles } from '../../devices/api/timed-products.js';
 import { findMisfit } from './model-check.js';
 import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
 
@@ -36,7 +37,7 @@ export function followProducts(node: HostNode): NonNullable<ResourceKind['follow
           const { timeField } = await finishWithPauses(readProductDocument(product), createYield(clock));
           const name = toOwnName(product.name);
           if (timeField !== undefined) timed.add(name);
-          else if (!productsOf(node).timed.has(name)) timed.delete(name);
+          else if (!listTimedByProfiles(node, tenant).includes(name)) timed.delete(name);
         },
         findWarning: async (source) =>
           timed.size === 0 || !source.includes('device/')
@@ -49,11 +50,10 @@ export function followProducts(node: HostNode): NonNullable<ResourceKind['follow
 
 /** The products whose readings have their own time, by the names that a tenant or the operator uses. */
 export function listTimedProducts(node: HostNode, tenant: string | undefined): Set<string> {
-  const products = productsOf(node);
-  const declared = products
+  const declared = productsOf(node)
     .all()
     .filter(({ model }) => model.timeField !== undefined && findTenant(model.name) === tenant);
-  return new Set([...declared.map(({ model }) => toOwnName(model.name)), ...products.timed]);
+  return new Set([...declared.map(({ model }) => toOwnName(model.name)), ...listTimedByProfiles(node, tenant)]);
 }
 
 /** Follows the products for a running rule. `trouble` says why the rule does not fit them. */

@@ -13,6 +13,7 @@ viaProduct: gateway
 topics:
   - { topic: 'plant/{device}/data', report: value }
   - { topic: 'any/{product}/{device}/up', report: value }
+  - { topic: 'late/{product}/{device}/up', report: value, time: value.at }
   - { topic: 'press/{device}', event: '"press"', changed: value.v }
 commands:
   - { topic: 'plant/{device}/do/{name}', reply: none, qos: 0 }`;
@@ -188,6 +189,16 @@ describe('the devices of a tenant', function suite() {
       alarms,
       ['early', 'late'].map((id) => `/$tenant/acme/alarm/gone/${id} pump/${id}`),
     );
+  });
+
+  it('get the warning about the time of a profile from a node that does not run it', async () => {
+    for (const [product, warning] of [
+      ['chirpstack', /readings of chirpstack have/],
+      ['other', /through a profile have/],
+    ] as const) {
+      const rule = `{ kind: rule, name: of-${product}, from: '/device/${product}/{device}/message/**', each: device, window: 1h, to: /out }`;
+      assert.match((await site.apply('admin@zeta', rule)).text, warning);
+    }
   });
 
   it('get the warning about a rule that ignores their time, and no provisioning key', async () => {

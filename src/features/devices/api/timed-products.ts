@@ -1,0 +1,29 @@
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf, perNode } from '../../../host/host-of.js';
+
+/** Each instance has one product in its tags, so every node knows them without a call. */
+const contract = defineService('scalebus.timed-products', {
+  version: '1.0.0',
+  methods: { read: call<undefined, string>({ idempotent: true }) },
+});
+
+const offeredOf = perNode('products with the time of a profile', () => new Set<string>());
+
+/** Tells all nodes the `timedProducts` of a protocol, until this node stops. */
+export function offerTimedProducts(node: HostNode, products: readonly string[] = []): void {
+  for (const product of products) {
+    const offered = offeredOf(node);
+    if (offered.has(product)) continue;
+    offered.add(product);
+    node.rpc.register(contract, { read: () => product }, { id: `product-${offered.size}`, tags: { product } });
+  }
+}
+
+/** The products of a tenant or of the operator that get their time from a profile on any node. `*` stands for all products. */
+export function listTimedByProfiles(node: HostNode, tenant: string | undefined): readonly string[] {
+  if (tenant !== undefined && node.parts.access.findTenant(tenant)?.deviceProtocols !== true) return [];
+  return hostOf(node)
+    .clusterParts.rpc.instances(contract)
+    .flatMap(({ tags }) => tags['product'] ?? []);
+}
