@@ -100,4 +100,28 @@ describe('the reason of an alarm', () => {
     const [alarm] = await changesOf('alarm: { raise: $.mode != "" }', [{ mode: 'x'.repeat(4000) }]);
     assert.match(alarm?.reason ?? '', /^mode is "x{77}…"$/);
   });
+
+  for (const [raise, texts] of [
+    ['value.state == "offline"', ['offline (left)', 'offline (left), now online']],
+    ['value.wanted.state == "refused"', ['wanted.state is "refused"', 'wanted.state was "refused"']],
+    [
+      'value.state == "offline" && value.wanted.state == "refused"',
+      ['offline (left) and wanted.state is "refused"', 'offline (left) and wanted.state was "refused", now online'],
+    ],
+  ] as const) {
+    it(`follows the condition ${raise} on the state of a device`, async () => {
+      const events = [
+        { device: 'room/r1', sinceMs: 1, state: 'offline', reason: 'left', wanted: { state: 'refused' } },
+        { device: 'room/r1', sinceMs: 2, state: 'online', wanted: { state: 'pending' } },
+      ].map((value, at) => ({ topic: '/device-state/room/r1', value, atMs: at * 1000 }));
+      const lines = await outputsOf(
+        `name: r\nfrom: /device-state/room/{device}\neach: device\nalarm: { raise: '${raise}' }`,
+        events,
+      );
+      assert.deepEqual(
+        lines.map((line) => findReasonText(JSON.parse(line.replace(/^\/alarm\S+ /, '')))),
+        texts,
+      );
+    });
+  }
 });

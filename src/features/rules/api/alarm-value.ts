@@ -20,7 +20,8 @@ export function findReasonText(alarm: AlarmCause): string | undefined {
 
 function findNewerText({ value, readings = [] }: AlarmCause, reason: string): string | undefined {
   const state = findStateText(value);
-  if (state !== undefined) return reason.startsWith(state) ? undefined : state;
+  const namesState = readings[0] === undefined || !reason.startsWith(`${readings[0].name} is `);
+  if (state !== undefined && namesState) return reason.startsWith(state) ? undefined : state;
   const changed = readings.flatMap(({ name, property, unit, value: before }) => {
     const now = property && valueAt(readField(value, 'properties'), property.replaceAll(/\\(.)/g, '$1'));
     if (now === before || (typeof now !== 'number' && typeof now !== 'boolean')) return [];

@@ -50,6 +50,8 @@ const wordBytesMax = 80;
 /** No budget counts the work of explaining, so a longer condition gets no reason. */
 const conditionLengthMax = 2000;
 const relations = { '<': 'below', '<=': 'at or below', '>': 'above', '>=': 'at or above' } as const;
+/** What `findStateText` says already. */
+const statePaths: ReadonlySet<string> = new Set(['value.state', 'value.reason']);
 const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first', 'last']);
 const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
 
@@ -62,14 +64,17 @@ export function createExplain(rule: Explained): AlarmPlan['explain'] {
   return (raised) => {
     const { message, waitMs = 0 } = raised;
     const lasting = waitMs > 0 ? ` for ${toWords(waitMs)}` : often;
-    const state = raise === '' ? 'silent' : findStateText(message.value);
-    if (state !== undefined) return { reason: shorten(state) + lasting };
-    if (raise.length > conditionLengthMax) return {};
-    const values = findConditionValues((ast ??= expressions.parse(raise)), roots, message).slice(0, readingsMax);
-    if (values.length === 0) return {};
+    if (raise === '') return { reason: `silent${lasting}` };
+    const read =
+      raise.length > conditionLengthMax ? [] : findConditionValues((ast ??= expressions.parse(raise)), roots, message);
+    const state = findStateText(message.value);
+    const others = state === undefined ? read : read.filter(({ path }) => !statePaths.has(path.join('.')));
+    if (others.length === 0) return state === undefined ? {} : { reason: shorten(state) + lasting };
+    const values = others.slice(0, readingsMax);
     const fields = findFields(raised);
     const readings = values.map((one) => toReading(one, findOrigin(one.path), fields));
     const clauses = readings.map((one, at) => toClause(one, values[at]?.bound));
+    if (state !== undefined && others.length < read.length) clauses.unshift(shorten(state));
     return { reason: clauses.join(' and ') + lasting, readings };
   };
 }
