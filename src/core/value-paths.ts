@@ -29,4 +29,9 @@ export function isShortList(value: unknown): value is readonly unknown[] {
   return Array.isArray(value) && value.length <= 16;
 }
 
+/** The name of a field as a part of a path. */
+export function keyToPath(key: string): string {
+  return key.includes('.') || key.includes('\\') ? key.replaceAll(/[.\\]/g, String.raw`\$&`) : key;
+}
+
 const depthMax = 32;

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { leavesOf } from '../../../src/core/value-paths.js';
+import { keyToPath, leavesOf } from '../../../src/core/value-paths.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
@@ -26,7 +26,7 @@ export function DeviceNow({
 }): VNode {
   const alarmed = listAlarmed(alarms);
   const values = Object.keys({ ...product?.properties, ...properties })
-    .flatMap((name) => Array.from(leavesOf(name.replaceAll(/[.\\]/g, String.raw`\$&`), findOwn(properties, name))))
+    .flatMap((name) => Array.from(leavesOf(keyToPath(name), findOwn(properties, name))))
     .flatMap(([property, value]) => (value === undefined || typeof value === 'object' ? [] : { property, value }));
   return (
     <>

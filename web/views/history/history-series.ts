@@ -1,4 +1,5 @@
 import { findTenant } from '../../../src/core/tenant-names.js';
+import { keyToPath } from '../../../src/core/value-paths.js';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.js';
 import { compareNames } from '../../data/format.js';
@@ -85,7 +86,7 @@ export function answerToSeries(
 /** The values of a report by the paths that the history would give them. A list stays one value. */
 export function toPaths(fields: object, prefix = ''): readonly (readonly [path: string, value: unknown])[] {
   return Object.entries(fields).flatMap(([name, value]: [string, unknown]) => {
-    const path = prefix + name.replaceAll(/[.\\]/g, String.raw`\$&`);
+    const path = prefix + keyToPath(name);
     if (value === null) return [];
     return typeof value === 'object' && !Array.isArray(value) ? toPaths(value, `${path}.`) : [[path, value] as const];
   });

@@ -1,6 +1,6 @@
 import { isDate } from '../../../core/data.js';
 import { isLongInteger } from '../../../core/parse-json.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { hasFields, keyToPath } from '../../../core/value-paths.js';
 import type { HistoryValue } from '../api.js';
 import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits } from './reading-limits.js';
 
@@ -54,11 +54,6 @@ export function flattenPath(path: string, value: object | null): Readings {
   if (hasFields(value)) addFields(readings, `${path}.`, value);
   else if (value !== null) addValue(readings, path, value);
   return readings;
-}
-
-/** The name of a field as a part of a path. */
-export function keyToPath(key: string): string {
-  return key.includes('.') || key.includes('\\') ? key.replaceAll(/[.\\]/g, String.raw`\$&`) : key;
 }
 
 function addFields(readings: Readings, prefix: string, fields: Fields): void {

@@ -1,8 +1,8 @@
 import type { ReportOrder } from '../../../core/report-order.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { hasFields, keyToPath } from '../../../core/value-paths.js';
 import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
-import { flattenReadings, keyToPath } from '../intake/flatten-readings.js';
+import { flattenReadings } from '../intake/flatten-readings.js';
 import type { Summary } from '../machine/summary.js';
 import type { Asking } from './choose-devices.js';
 import { nestReadings } from './nest-readings.js';

@@ -3,6 +3,7 @@ import type { ParsedNode } from 'yaml';
 import { durationToText } from '../../../config/units.js';
 import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { segmentToText } from '../../../core/topic.js';
+import { keyToPath } from '../../../core/value-paths.js';
 import { type ConditionValue, findConditionValues, findFieldPath } from '../../../expression/condition-values.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { nameToRef } from '../../devices/api/device-names.js';
@@ -132,7 +133,7 @@ function toReading(
   const { title, unit } = describeProperty(measured, fields);
   return {
     name: shorten(name ?? title),
-    ...(charted && { property: charted.map((one) => one.replaceAll(/[.\\]/g, String.raw`\$&`)).join('.') }),
+    ...(charted && { property: charted.map((one) => keyToPath(one)).join('.') }),
     value: typeof value === 'string' ? shorten(value) : value,
     ...(unit !== undefined && { unit: unitToText(shorten(unit)) }),
     ...(bound && { limit: bound.limit }),

@@ -5,7 +5,7 @@ import { escapeControls } from '../../../core/log-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
 import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
-import { type Alarm, alarmSeverities } from '../api/rule-state.js';
+import { type Alarm, rankOf } from '../api/rule-state.js';
 
 /** An alarm with the display name and the site of its device. */
 export type NamedAlarm = Alarm & { readonly displayName?: string | undefined; readonly site?: string | undefined };
@@ -96,10 +96,6 @@ function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
     section.alarms.push(alarm);
   }
   return [...sections.values()];
-}
-
-function rankOf({ active, severity }: Alarm): number {
-  return active ? alarmSeverities.indexOf(severity) : alarmSeverities.length;
 }
 
 function toHead({ head, alarms }: Section): string {

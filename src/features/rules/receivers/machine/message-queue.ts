@@ -1,7 +1,7 @@
 import { hashText } from '../../../../core/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
-import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
+import { type Alarm, type AlarmDelivery, type AlarmSeverity, rankOf } from '../../api/rule-state.js';
 import { dayMs } from '../../machine/window-calendar.js';
 
 /** A message for people, while it waits and for some time afterwards. */
@@ -107,14 +107,6 @@ const sendingMax = 16;
 const endedMs = 600_000;
 /** Ends the line of the copy of a message for deferred addresses. */
 const deferredMark = ' deferred';
-const ranks: Readonly<Record<AlarmSeverity | 'ended', number>> = {
-  critical: 0,
-  major: 1,
-  minor: 2,
-  warning: 3,
-  info: 4,
-  ended: 5,
-};
 const noLosses: Losses = { expired: 0, outdated: 0 };
 
 /** The place of the messages about an alarm. */
@@ -131,7 +123,7 @@ export function keyOf({ place, line }: QueuedMessage): string {
 export function sortByUrgency(messages: readonly QueuedMessage[]): readonly QueuedMessage[] {
   const byPlace = new Map<string, number>();
   for (const { place, alarm, severity = 'warning' } of messages) {
-    const rank = ranks[alarm?.active === false ? 'ended' : (alarm?.severity ?? severity)];
+    const rank = rankOf(alarm ?? { active: true, severity });
     byPlace.set(place, Math.min(rank, byPlace.get(place) ?? rank));
   }
   return messages.toSorted((left, right) => (byPlace.get(left.place) ?? 0) - (byPlace.get(right.place) ?? 0));
