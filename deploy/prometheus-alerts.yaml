@@ -128,6 +128,13 @@ groups:
           severity: warning
         annotations:
           summary: The edge cannot reach its hub, and fills its disk.
+      - alert: ScalebusMqttLoginsWait
+        expr: scalebus_mqtt_login_wait_seconds > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Clients log in faster than the cluster admits them. Check the CPU load and any authentication server, or add nodes.
       - alert: ScalebusMqttDrops
         expr: increase(scalebus_mqtt_events_total{event="droppedFull"}[5m]) > 0
         for: 0m
@@ -163,3 +170,10 @@ groups:
           severity: warning
         annotations:
           summary: A rule keeps failing. See scalebus rule info.
+      - alert: ScalebusReceiverFails
+        expr: scalebus_receiver_failures{receiver!~"tenant--.*"} > 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Alarms do not reach the people of a receiver. See scalebus receiver ls.
