@@ -3,7 +3,7 @@ import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
 import { bothCases, suggestName } from '../config/similar-names.js';
 import { isData } from '../core/data.js';
-import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { ClusterError, errorText, withoutCode, readField } from '../core/errors.js';
 import { findFaultInSlices, parseExactJsonInSlices } from '../core/sliced-json.js';
 import { bytesToText } from '../core/text.js';
 import { finishNow, type Sliced } from '../core/time/slices.js';
@@ -41,11 +41,19 @@ export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'
  * For an endpoint that was released with the promise to ignore unknown parameters, such as cache busters. Throws `invalid-options` for one
  * that is clearly meant as an option: a field of the body, or an option that the same work has in a program.
  */
-export function refuseMisplaced(shape: Shape, body: Shape | undefined, { query }: Pick<ConsoleRequest, 'query'>): void {
+export function refuseMisplaced(
+  shape: Shape,
+  body: Shape | undefined,
+  request: Pick<ConsoleRequest, 'query' | 'body'>,
+): void {
+  const { query } = request;
   if (query.size === 0) return;
   for (const name of [...Object.keys(body ?? {}), 'group', 'idempotencyKey']) {
     if (name in shape || spellingsOf(body ?? {}, name).every((key) => (query.get(key) ?? '') === '')) continue;
-    const advice = body !== undefined && name in body ? ': put it into the body' : '';
+    const isField = body !== undefined && name in body;
+    // A client that sends a field in both places has lost nothing.
+    if (isField && spellingsOf(body, name).some((key) => readField(readJson(request), key) !== undefined)) continue;
+    const advice = isField ? ': put it into the body' : '';
     throw new ClusterError('invalid-options', `this endpoint has no parameter ${name}${advice}`);
   }
 }
