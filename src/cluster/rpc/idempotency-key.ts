@@ -1,3 +1,4 @@
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ClusterError } from '../../core/errors.js';
 import type { CallContext, RegisterOptions } from './service-types.js';
 
@@ -13,6 +14,7 @@ export interface KeyedCall {
   /** As the caller has sent it, because a schema may fill in another default each time. */
   readonly input: unknown;
   readonly method: {
+    readonly input?: StandardSchemaV1 | undefined;
     readonly idempotent: boolean;
     readonly keepAnswersMs: number;
     readonly keyScope?: RegisterOptions['keyScope'];

@@ -7,6 +7,7 @@ import type { Contexts } from '../../cluster/rpc/context-types.js';
 import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.js';
 import type { KeyedCall } from '../../cluster/rpc/idempotency-key.js';
 import { isNotExecuted } from '../../cluster/rpc/not-executed.js';
+import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
 import { emptyBytes } from '../../core/bytes.js';
@@ -97,7 +98,7 @@ export class KeptAnswers {
   }
 
   #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
-    const input = toComparable(given);
+    const input = isPlainDataSchema(method.input) ? toEncodable(given) : toComparable(given);
     const { secrets, contexts } = this.#parts;
     const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
