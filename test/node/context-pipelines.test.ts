@@ -103,7 +103,7 @@ const holdingSteps: Steps = {
 
 const desk = defineService('desk', {
   version: '1.0.0',
-  methods: { note: call<unknown>(), feed: stream(), echo: channel<unknown>() },
+  methods: { note: call<unknown>(), feed: stream(), echo: channel() },
 });
 const users = ['ada', 'bob', 'eve'];
 const userOf = (node: ClusterNode): string => node.context.current()?.meta['user'] ?? 'nobody';

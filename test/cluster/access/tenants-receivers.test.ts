@@ -63,7 +63,10 @@ describe('the receivers of tenants', () => {
   });
 
   it('get only the alarms of their own rules, under their own names', async () => {
-    assert.deepEqual(posted.splice(0).toSorted(), ['/all door raised (warning): d', '/own leak raised (warning): k']);
+    assert.deepEqual(posted.splice(0).toSorted(), [
+      '/all d: value is 1, above 0 - door raised (warning)',
+      '/own k: value is 1, above 0 - leak raised (warning)',
+    ]);
     const { alarms } = await read<AlarmPage>(acme, 'alarms');
     assert.deepEqual(
       alarms.flatMap(({ deliveries = [] }) => deliveries.map(({ receiver, state }) => [receiver, state])),
@@ -93,7 +96,7 @@ describe('the receivers of tenants', () => {
   it('begin with the active alarms of their tenant', async () => {
     await site.apply(acme, receiverOf('late'));
     await site.plant.pass(30_000);
-    assert.deepEqual(posted.splice(0), ['/late leak raised (warning): k']);
+    assert.deepEqual(posted.splice(0), ['/late k: value is 1, above 0 - leak raised (warning)']);
   });
 
   it('are limited in their number', async () => {

@@ -65,8 +65,9 @@ describe('the tutorial on existing devices, with a long stop', () => {
         .replaceAll(/fridge|gateway/g, (product) => toClusterName(tenant, product));
       const [header, ...rows] = fleet.split('\n');
       // A simulated command cannot send its rows side by side.
-      for (const row of rows)
+      for (const row of rows) {
         await typeCommand(plant, 'scalebus device import fleet.csv', { 'fleet.csv': `${header}\n${row}` });
+      }
       await report(site, tenant, ['fridge/f1', 'gateway/g1']);
       await plant.pass(5000);
       assert.deepEqual(

@@ -36,11 +36,6 @@ export const alarmSeverities = ['critical', 'major', 'minor', 'warning', 'info']
 /** How urgent an alarm is. */
 export type AlarmSeverity = (typeof alarmSeverities)[number];
 
-/** Sorts the most urgent alarm first, and those that have ended last. */
-export function rankOf({ active, severity }: Pick<Alarm, 'active' | 'severity'>): number {
-  return active ? alarmSeverities.indexOf(severity) : alarmSeverities.length;
-}
-
 /** An alarm after its last change. A rule has at most one for each key. */
 export interface Alarm {
   /** Rule, key and the time of the raise. A repeated message has the same `id`, `change` and `atMs`. */

@@ -5,7 +5,8 @@ import { escapeControls } from '../../../core/log-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
 import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
-import { type Alarm, rankOf } from '../api/rule-state.js';
+import type { Alarm } from '../api/rule-state.js';
+import { rankOf } from './machine/alarm-rank.js';
 
 /** An alarm with the display name and the site of its device. */
 export type NamedAlarm = Alarm & { readonly displayName?: string | undefined; readonly site?: string | undefined };

@@ -23,6 +23,7 @@ import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
 import { openpyxlFile } from './openpyxl-file.js';
 import { pyarrowFile } from './pyarrow-file.js';
 import { anyCharacter } from '../../../any-character.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 
 const signs = ['😀', 'true', 'NaN', '\uFEFF'].concat('=+-@\'",;\t\r\n #01.eaä\\'.split(''));
 const texts = fc.oneof(fc.string({ unit: fc.constantFrom(...signs), maxLength: 8 }), fc.string({ unit: anyCharacter }));
@@ -604,10 +605,7 @@ describe('an export of another system', () => {
 
   it('says what it has understood, and which rows it skips', async () => {
     const file = await openCsv('Datum;t\n;kWh\n31.01.2026 09:00;1.200,5\nTotal;1.200,5', local);
-    assert.deepEqual(file.notes, [
-      'times: 31.01.2026 09:00 is 2026-01-31T08:00:00.000Z, day first, zone Europe/Berlin',
-      'numbers: with a decimal comma',
-    ]);
+    assert.deepEqual(file.notes, readNamedBlock('docs/guide/history.md', 'understood').trim().split('\n').slice(1));
     assert.deepEqual(await readRows(file), ['2: units', point({ t: 1200.5 }), '4: totals']);
   });
 

@@ -46,6 +46,20 @@ describe('a receiver', () => {
     );
   });
 
+  it('explains an alarm as the guide shows', async () => {
+    const site = await ReceiverSite.start(['a']);
+    const topic = '/device/room/{id}/message/property/report';
+    await site.apply(
+      receiverOf('ops'),
+      '{ kind: product, name: room, properties: { co2: { type: number, title: CO2, unit: ppm } } }',
+      `{ kind: rule, name: stale-air, from: '${topic}', each: id, alarm: { raise: value.properties.co2 > 1000, for: 15m } }`,
+    );
+    const labels = { name: 'Office 2.14', site: 'north' };
+    await site.plant.settle(site.plant.node('a').devices.put('room/o214', { labels }));
+    await site.send(topic.replace('{id}', 'o214'), { properties: { co2: 1864 } }, 920_000);
+    assert.equal(toShape(textsOf(site).join()), toShape(readNamedBlock('docs/guide/alarms.md', 'reason').trim()));
+  });
+
   it('has its failures in a metric until a message arrives @slow', async () => {
     const values = new Map<string, number>();
     const gauge: Metrics['gauge'] = (name) => ({ set: (value) => void values.set(name, value) });

@@ -1,7 +1,8 @@
 import { hashText } from '../../../../core/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
-import { type Alarm, type AlarmDelivery, type AlarmSeverity, rankOf } from '../../api/rule-state.js';
+import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
+import { rankOf } from './alarm-rank.js';
 import { dayMs } from '../../machine/window-calendar.js';
 
 /** A message for people, while it waits and for some time afterwards. */
