@@ -1,6 +1,7 @@
 import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { Clock } from '../../core/clock.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError } from '../../core/errors.js';
+import { isBadMessage } from '../../core/failures.js';
 import type { Logger } from '../../core/logger.js';
 import type {
   BusEvent,
@@ -340,7 +341,7 @@ export class Subscriber implements SubscriptionStats {
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
     if (this.options.reportsFailures !== true) this.#fault('handler', error, topic);
-    if (finalCodes.has(readField(error, 'code'))) done?.refuse();
+    if (isBadMessage(error)) done?.refuse();
     else done?.settle(false);
   }
 
@@ -490,6 +491,3 @@ const dropWarning =
 
 /** Most extra places for lanes: one batch each for a thousand peers. */
 const laneCapacityMax = 65_536;
-
-/** With these codes a handler says that it can never take the event. */
-const finalCodes: ReadonlySet<unknown> = new Set(['invalid-value', 'invalid-topic', 'too-large']);

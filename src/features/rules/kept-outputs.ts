@@ -2,7 +2,8 @@ import type { PublishOptions } from '../../cluster/bus/api.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import type { Live, LiveList } from '../../core/collections/live-list.js';
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { ClusterError } from '../../core/errors.js';
+import { isTransient } from '../../core/failures.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
 import { isAtLimit } from '../../state/streams/api/engine.js';
@@ -37,18 +38,6 @@ export class OpenStep implements Live<OpenStep> {
     this.sinceMs = sinceMs;
   }
 }
-
-/** The sink is away or full. */
-const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'unavailable',
-  'not-executed',
-  'no-responders',
-  'link-lost',
-  'overloaded',
-  'stopped',
-  'disk-full',
-  'disk-failed',
-]);
 
 /** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
 export class KeptOutputs {
@@ -129,7 +118,8 @@ export class KeptOutputs {
     // A bridge is not found while all its nodes are away.
     if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
     // A bridge misses its deadline only for a delivery from its queue. A stream may lack the record, and stores an id once.
-    return passingCodes.has(code) || (kind === 'stream' && code === 'deadline-exceeded');
+    if (code === 'deadline-exceeded') return kind === 'stream';
+    return isTransient({ code }) || code === 'stopped' || code === 'disk-full' || code === 'disk-failed';
   }
 }
 

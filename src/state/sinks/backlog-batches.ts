@@ -1,11 +1,11 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
+import { isBadMessage } from '../../core/failures.js';
 import type { Logger } from '../../core/logger.js';
 import { endTurnWith } from '../../core/time/slices.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { BacklogEvent, KeptEvent } from './api.js';
 import { leaveAll } from './backlogs.js';
-import { isFinal } from './sink-queue.js';
 import type { LeftEvents } from './sinks-contract.js';
 
 /** What the batches need. */
@@ -78,7 +78,7 @@ export class BacklogBatches {
         await takeHere(id, event);
       } catch (thrown) {
         const error = ClusterError.from(thrown, 'internal');
-        if (!isFinal(error)) return void (cause = withoutCode(error.message));
+        if (!isBadMessage(error)) return void (cause = withoutCode(error.message));
         logger.warn('an event of a backlog can never be stored', { taker: id, topic: event.topic, error });
       }
       return left.delete(at);

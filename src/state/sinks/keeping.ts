@@ -1,8 +1,8 @@
 import type { ConfirmReport, Receipt } from '../../cluster/bus/api.js';
 import { ClusterError } from '../../core/errors.js';
+import { isBadMessage } from '../../core/failures.js';
 import { Pending } from '../../core/pending.js';
 import type { KeepOutcome } from './api.js';
-import { isFinal } from './sink-queue.js';
 
 /** Joins the answers for one event. A passing failure counts more than a final one, because some sink still lacks the event. */
 export class Keeping {
@@ -30,7 +30,7 @@ export class Keeping {
   }
 
   readonly done = (error?: ClusterError): void => {
-    if (error !== undefined) this.#fail(isFinal(error) ? 'refused' : 'retry', error);
+    if (error !== undefined) this.#fail(isBadMessage(error) ? 'refused' : 'retry', error);
     this.#open -= 1;
     if (this.#open !== 0) return;
     this.onEnd?.();

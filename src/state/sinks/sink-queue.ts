@@ -1,7 +1,8 @@
 import { isBusyRefusal } from '../../core/busy-refusal.js';
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { type Live, LiveList } from '../../core/collections/live-list.js';
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
+import { ClusterError, readField, withoutCode } from '../../core/errors.js';
+import { isBadMessage } from '../../core/failures.js';
 import { findTenant } from '../../core/tenant-names.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Concerns } from '../../host/concerns.js';
@@ -65,13 +66,6 @@ export interface SinkQueueDeps {
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
   readonly onStuck?: () => void;
-}
-
-const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 'invalid-topic', 'too-large']);
-
-/** True if the same event would fail again. */
-export function isFinal({ code }: ClusterError): boolean {
-  return finalCodes.has(code);
 }
 
 /** A sink that refuses at a limit has answered, so its disk and its nodes are not the cause. */
@@ -239,7 +233,7 @@ export class SinkQueue {
   /** Returns true if the failure is final. */
   #fail(delivery: Delivery, thrown: unknown): boolean {
     const error = ClusterError.from(thrown, 'internal');
-    if (isFinal(error)) {
+    if (isBadMessage(error)) {
       this.#finish(delivery, error);
       return true;
     }

@@ -1,18 +1,10 @@
-import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { isTransient } from '../../../core/failures.js';
 import { writeBackup } from '../backup-folder.js';
 import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 
 const lookEveryMs = 250;
-
-/** The services of a node that stops, hangs or starts again stay known for a while. */
-const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'unavailable',
-  'link-lost',
-  'not-executed',
-  'not-found',
-  'deadline-exceeded',
-]);
 
 /** The answers of the members by name, or why one is missing. */
 type Answers = ReadonlyMap<string, NodeCondition> | ClusterError;
@@ -72,7 +64,8 @@ async function askMembers(
       conditions.set(node, await operate(guest, { node, timeoutMs }, 'condition', undefined));
     } catch (error) {
       const { code, message } = ClusterError.from(error, 'internal');
-      if (!passingCodes.has(code)) throw error;
+      // The services of a node that stops, hangs or starts again stay known for a while.
+      if (!isTransient(error) && code !== 'not-found') throw error;
       return lackError(node, `it does not answer: ${withoutCode(message)}`, error);
     }
   }

@@ -1,5 +1,6 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
+import { isTransient } from '../../../core/failures.js';
 import type { StreamEvent } from '../api.js';
 import type { LocalMember } from './alone-turns.js';
 import { consumerSubject } from './consumer-options.js';
@@ -43,17 +44,6 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
-/** Codes of a leader that is away or moves, which is not worth a warning. */
-const usual: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'unavailable',
-  'link-lost',
-  'not-executed',
-  'no-responders',
-  'not-found',
-  'overloaded',
-  'deadline-exceeded',
-  'stopped',
-]);
 /** The longest pause between two signs of life for events that wait for a turn to end. */
 const renewMsMax = 1000;
 /** Pause between two warnings of one member. */
@@ -254,10 +244,12 @@ export class MemberSession implements LocalMember {
       this.#user.ended(error);
       return;
     }
-    if (!usual.has(error.code)) {
+    // A leader that is away or moves is not worth a warning.
+    const isUsual = isTransient(error) || error.code === 'not-found' || error.code === 'stopped';
+    if (!isUsual) {
       this.#report(`The program gets no events now: ${error.message}`, 'Correct the cause. The program keeps trying.');
     }
-    const isNew = !usual.has(error.code) && clock.now() >= this.#warnsAtMs;
+    const isNew = !isUsual && clock.now() >= this.#warnsAtMs;
     if (isNew) this.#warnsAtMs = clock.now() + warnAgainMs;
     logger[isNew ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());

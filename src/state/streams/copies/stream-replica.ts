@@ -1,5 +1,6 @@
 import { invariant } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
+import { classifyFailure } from '../../../core/failures.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { partitionOf } from '../keeping.js';
@@ -131,7 +132,7 @@ export class StreamReplica {
         await this.#takeOver();
       } catch (error) {
         // The registry may have entered this node although its answer was lost. Then the next look goes on.
-        const isUnknown = error instanceof ClusterError && ['deadline-exceeded', 'link-lost'].includes(error.code);
+        const isUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
         if (!isUnknown && this.row.terms.length === 0) await this.#delete();
         throw error;
       }
