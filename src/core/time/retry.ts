@@ -14,7 +14,7 @@ export interface RetryPace {
   readonly pause: number | Backoff;
   /** Ends a pause early. The work MUST then end the retries. */
   readonly wake?: Listen;
-  /** Gets each failure that is retried. The first attempt is 1. */
+  /** Gets each failure that is retried. The first attempt is 1. What it throws ends the retries. */
   readonly onRetry?: ((error: unknown, attempt: number) => void) | undefined;
 }
 

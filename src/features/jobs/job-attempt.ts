@@ -1,4 +1,5 @@
 import { toTexts } from '../../cluster/rpc/context-meta.js';
+import { retryWhile } from '../../core/time/retry.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { checkValue } from '../../cluster/rpc/serving/schema-check.js';
 import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
@@ -6,7 +7,7 @@ import { after } from '../../core/clock.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
-import { endsInTime, sleep, waitFor } from '../../core/time/waiting.js';
+import { endsInTime, waitFor } from '../../core/time/waiting.js';
 import type { JobRun } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { RegistrySession } from '../../state/registry/api.js';
@@ -201,15 +202,11 @@ export class JobAttempt {
     const { registry, paths, clock, logger } = this.#job;
     const conditions = [{ path: paths.claim(this.#key), revision: this.token }];
     this.#hasReturned = true;
-    for (let tries = 0; this.#session.isValid; tries += 1) {
-      try {
-        await registry.commit({ conditions, writes });
-        return;
-      } catch (error) {
-        if (tries === 0) logger.warn('the outcome of a job is not stored yet', this.#describe(error));
-        await sleep(clock, 500);
-      }
-    }
+    const onRetry = (error: unknown, attempt: number): void => {
+      if (attempt === 1) logger.warn('the outcome of a job is not stored yet', this.#describe(error));
+    };
+    const plan = { budget: 'jobs', pause: 500, isWanted: () => this.#session.isValid, onRetry };
+    await retryWhile(clock, plan, () => registry.commit({ conditions, writes }));
   }
 
   #describe(error: unknown): Readonly<Record<string, unknown>> {

@@ -1,7 +1,8 @@
 import type { Subscription } from 'rxjs';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { retryWhile } from '../../core/time/retry.js';
+import { endsInTime } from '../../core/time/waiting.js';
 import { cautiousMs, dueNowMs } from '../../core/time/cautious-time.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { CommitResult } from '../../state/registry/api/registry-backend.js';
@@ -190,16 +191,12 @@ export class JobWorker {
     const { registry, paths, nodeName, clock } = this.#job;
     await this.#step;
     this.#cancelTimer?.();
-    while (this.#session?.isValid === true) {
-      try {
-        await registry.delete(paths.node(nodeName));
-        await this.#returnUnseenClaims(this.#session);
-        break;
-      } catch (error) {
-        this.#warn(error);
-        await sleep(clock, tickMs);
-      }
-    }
+    const isWanted = (): boolean => this.#session?.isValid === true;
+    const plan = { budget: 'jobs', pause: tickMs, isWanted, onRetry: (error: unknown) => this.#warn(error) };
+    await retryWhile(clock, plan, async () => {
+      await registry.delete(paths.node(nodeName));
+      if (this.#session !== undefined) await this.#returnUnseenClaims(this.#session);
+    });
     await Promise.all(this.#unended);
     // Until here the watch brings the notification of a cancellation.
     this.#watch?.unsubscribe();

@@ -2,7 +2,7 @@ import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
-import { sleep } from '../../core/time/waiting.js';
+import { retryWhile } from '../../core/time/retry.js';
 import type { Registry } from './api.js';
 import type { ResolvedRegistryOptions } from './options.js';
 
@@ -27,14 +27,12 @@ export async function awaitFirstSession(
     return;
   }
   const deadline = clock.now() + timeoutMs;
-  for (let attempt = 1; !stopAsked.cancelled; attempt += 1) {
-    const [opened] = await Promise.allSettled([registry.session()]);
-    if (opened.status === 'fulfilled') return;
-    const cause: unknown = opened.reason;
+  const onRetry = (cause: unknown, attempt: number): void => {
     if (onUnreachable === 'wait' && attempt === 1) warn(cause);
     if (onUnreachable === 'fail' && clock.now() >= deadline) {
       throw new ClusterError('unavailable', `the registry cannot be used: ${withoutCode(errorText(cause))}`, { cause });
     }
-    await sleep(clock, retryMs);
-  }
+  };
+  const plan = { budget: 'registry', pause: retryMs, isWanted: () => !stopAsked.cancelled, onRetry };
+  await retryWhile(clock, plan, () => registry.session());
 }

@@ -2,10 +2,12 @@ import { Observable } from 'rxjs/internal/Observable';
 import { onAbort } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { isTransient } from '../../../core/failures.js';
+import { retryPauseMs } from '../../../core/time/retry.js';
 import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
 import type { RegistryEvent } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { isOutage, retryMs } from './waiting.js';
+import { retryMs } from './waiting.js';
 import { checkRoot } from '../api/registry-checks.js';
 
 /** See `Registry.watch`. */
@@ -23,8 +25,9 @@ export function watchPath(context: ClientContext, path: string, afterRevision?: 
       failed: (error) => {
         const needsSnapshot = error.code === 'compacted' && afterRevision === undefined;
         if (needsSnapshot) known = undefined;
-        if (needsSnapshot || isOutage(error)) clock.setTimer(after(clock.now(), retryMs), start);
-        else subscriber.error(error);
+        if (!needsSnapshot && !isTransient(error)) return subscriber.error(error);
+        const pauseMs = retryPauseMs(clock, { budget: 'watches', pause: retryMs }, error);
+        clock.setTimer(after(clock.now(), pauseMs), start);
       },
     };
     const follow = async (): Promise<void> => {

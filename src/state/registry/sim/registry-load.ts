@@ -3,11 +3,13 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError, mayHaveRun } from '../../../core/errors.js';
 import type { Random } from '../../../core/random.js';
 import { sleep } from '../../../core/time/waiting.js';
-import { isOutage } from '../client/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../api.js';
 import type { RegisterCall } from './linearizability.js';
 import { RegistryChecker } from './registry-checker.js';
+
+/** All that an outage may cause. */
+const outageCodes = new Set(['unavailable', 'quorum-lost', 'link-lost', 'deadline-exceeded', 'overloaded']);
 
 /** A client with the clock of its process. */
 export interface LoadClient {
@@ -71,7 +73,8 @@ export class RegistryLoad {
   async #loop({ clock }: LoadClient, step: () => Promise<void>): Promise<void> {
     while (this.#isRunning) {
       await step().catch((error: unknown) => {
-        if (!isOutage(error)) this.#checker.faults.push(`a call failed: ${String(error)}`);
+        const isOutage = outageCodes.has(ClusterError.from(error, 'internal').code);
+        if (!isOutage) this.#checker.faults.push(`a call failed: ${String(error)}`);
         this.counts[mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'refused'] += 1;
       });
       await sleep(clock, 1 + this.#random.below(this.#pauseMsMax));

@@ -1,5 +1,6 @@
 import { errorText, withoutCode } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
+import { retryWhile } from '../../../core/time/retry.js';
 import { nextTurn, waitFor } from '../../../core/time/waiting.js';
 import { type Concern, concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
@@ -86,14 +87,15 @@ export class TenantRemover {
   async #listNode(): Promise<void> {
     const { host } = this.#deps;
     this.#isListed = true;
-    for (let tries = 0; !host.stopAsked.cancelled; tries += 1) {
-      try {
-        return void (await host.api(registry).put(`${tenantNodesPath}/${host.name}`, ''));
-      } catch (error) {
-        host.parts.logger.debug('this node is not listed for the removal of tenants yet', { error });
-      }
-      await this.#pause(tries);
-    }
+    const { clock, logger } = host.parts;
+    const plan = {
+      budget: 'registry',
+      pause: pauses,
+      isWanted: () => !host.stopAsked.cancelled,
+      wake: (done: () => void) => host.stopAsked.listen(done),
+      onRetry: (error: unknown) => logger.debug('this node is not listed for the removal of tenants yet', { error }),
+    };
+    await retryWhile(clock, plan, () => host.api(registry).put(`${tenantNodesPath}/${host.name}`, ''));
   }
 
   async #run(removal: Removal): Promise<void> {
