@@ -3,8 +3,9 @@ import { tableLimits } from '../../cluster/table/machine/table-limits.js';
 import { onAbort } from '../../core/abort-listener.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { sleep } from '../../core/time/waiting.js';
+import { ClusterError } from '../../core/errors.js';
+import { type FailureClass, isFailover } from '../../core/failures.js';
+import { retry } from '../../core/time/retry.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
@@ -167,21 +168,15 @@ function followHandlers(
  * How far a stream of this hub has a log of an edge. It waits while a replica takes over, because an edge that is refused pauses longer each
  * time, and would come back long after the new leader.
  */
-async function askPosition(
+function askPosition(
   streams: NodeStreams,
   { stream, log }: { readonly stream: string; readonly log: string },
   clock: Clock,
 ): Promise<number> {
-  const untilMs = clock.now() + takeOverMs;
-  for (;;) {
-    try {
-      return await streams.hostOf(stream).transferPosition(stream, log);
-    } catch (error) {
-      const isMoving = ['unavailable', 'link-lost', 'not-executed'].some((code) => code === readField(error, 'code'));
-      if (!isMoving || (streams.definitionOf(stream)?.copies ?? 1) === 1 || clock.now() >= untilMs) throw error;
-    }
-    await sleep(clock, askAgainMs);
-  }
+  const classify = (error: unknown): FailureClass =>
+    isFailover(error) && (streams.definitionOf(stream)?.copies ?? 1) > 1 ? 'unknown' : 'final';
+  const plan = { budget: 'edges', pause: askAgainMs, untilMs: clock.now() + takeOverMs, isIdempotent: true, classify };
+  return retry(clock, plan, () => streams.hostOf(stream).transferPosition(stream, log));
 }
 
 /** Fails as soon as this node begins to stop. A hub without a registry has no strict streams, so each of its nodes can store by itself. */

@@ -1,7 +1,8 @@
 import type { CancelTimer } from '../../core/clock.js';
-import { begun, ClusterError } from '../../core/errors.js';
+import { begun, ClusterError, readField } from '../../core/errors.js';
+import { classifyFailure, type FailureClass, isFailover } from '../../core/failures.js';
 import { onGrid } from '../../core/time/grid.js';
-import { sleep } from '../../core/time/waiting.js';
+import { mayRetry, retry, type RetryPlan } from '../../core/time/retry.js';
 import type { SinkAnswer } from '../sinks/api.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
@@ -117,28 +118,33 @@ export class AppendQueue {
   }
 
   /** While a replicated stream changes its leader, records are sent again if that cannot store them twice. */
-  async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
-    const { records } = tries;
-    const { clock } = this.#parts;
-    const untilMs = clock.now() + takeOverMs;
-    const isRepeated = (error: unknown): boolean => {
-      this.#hasCopies ||= this.#parts.hasCopies(this.#stream);
-      if (!this.#hasCopies || clock.now() >= untilMs) return false;
-      return isUnsent(error) || (isUnknown(error) && records.every(({ head }) => head.id !== undefined));
+  #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
+    const { clock, hasCopies } = this.#parts;
+    const onRetry = (error: unknown): void => {
+      if (error instanceof ClusterError && classifyAppend(error) === 'unknown') tries.unknown = error;
     };
-    for (;;) {
+    const plan: RetryPlan = {
+      budget: 'appends',
+      pause: retryMs,
+      untilMs: clock.now() + takeOverMs,
+      isIdempotent: tries.records.every(({ head }) => head.id !== undefined),
+      classify: (error) => {
+        this.#hasCopies ||= hasCopies(this.#stream);
+        return this.#hasCopies ? classifyAppend(error) : 'final';
+      },
+      onRetry,
+    };
+    return retry(clock, plan, async () => {
       try {
         const results = await this.#call(tries);
-        if (!results.every((result) => 'error' in result && isRepeated(result.error))) return results;
-        for (const result of results) if ('error' in result && isUnknown(result.error)) tries.unknown = result.error;
-      } catch (error) {
-        if (!isRepeated(error)) throw error;
-        if (isUnknown(error)) tries.unknown = error;
+        if (!results.every((result) => 'error' in result && mayRetry(clock, plan, result.error))) return results;
+        const errors = results.flatMap((result) => ('error' in result ? [result.error] : []));
+        for (const error of errors) onRetry(error);
+        throw errors[0] ?? tooFew();
       } finally {
         this.#asked = undefined;
       }
-      await sleep(clock, retryMs);
-    }
+    });
   }
 
   #call(tries: Tries): Promise<readonly AppendResult[]> {
@@ -192,9 +198,11 @@ function tooFew(): ClusterError {
 }
 
 function isUnsent(error: unknown): boolean {
-  return error instanceof ClusterError && ['unavailable', 'not-executed', 'no-responders'].includes(error.code);
+  return classifyAppend(error) === 'not-executed';
 }
 
-function isUnknown(error: unknown): error is ClusterError {
-  return error instanceof ClusterError && ['link-lost', 'deadline-exceeded'].includes(error.code);
+/** Only the code counts, because a node that is not the leader refuses inside its handler. `overloaded` is backpressure for the writer. */
+function classifyAppend(error: unknown): FailureClass {
+  const code = readField(error, 'code');
+  return isFailover(error) || code === 'deadline-exceeded' ? classifyFailure({ code }) : 'final';
 }

@@ -2,12 +2,14 @@ import { findGivenMs } from '../../config/given-time.js';
 import { onAbort } from '../../core/abort-listener.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
+import { type FailureClass } from '../../core/failures.js';
 import { waitMaxMs } from '../../core/limits.js';
 import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { partitionName } from '../../core/partition.js';
 import { findRendezvous } from '../../core/rendezvous.js';
+import { retry } from '../../core/time/retry.js';
 import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type {
@@ -281,16 +283,13 @@ export class NodeStreams implements Streams {
     const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
     const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
     const untilMs = clock.now() + replicaWaitMs;
-    for (;;) {
-      try {
-        return await this.hostOf(name).update(name, sent, onlyRaises);
-      } catch (error) {
-        // Programs that start together ask for the same change, and the stream is closed while it runs.
-        const isClosed = readField(error, 'code') === 'unavailable' && directory.find(name)?.present === true;
-        if (!isClosed || this.#isStopped || clock.now() >= untilMs) throw error;
-      }
-      await sleep(clock, askAgainMs);
-    }
+    // Programs that start together ask for the same change, and the stream is closed while it runs.
+    const classify = (error: unknown): FailureClass => {
+      const isClosed = readField(error, 'code') === 'unavailable' && directory.find(name)?.present === true;
+      return isClosed && !this.#isStopped ? 'unknown' : 'final';
+    };
+    const plan = { budget: 'streams', pause: askAgainMs, untilMs, isIdempotent: true, classify };
+    return retry(clock, plan, () => this.hostOf(name).update(name, sent, onlyRaises));
   }
 
   /** The streams that collect from an edge, for each stream that it offers. */

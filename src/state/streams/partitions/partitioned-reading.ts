@@ -1,18 +1,18 @@
 import { Observable } from 'rxjs/internal/Observable';
 import { CancelSource } from '../../../core/cancel.js';
 import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../core/closable-items.js';
-import { readField } from '../../../core/errors.js';
+import { isFailover } from '../../../core/failures.js';
+import { retryPauseMs } from '../../../core/time/retry.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import { MergedIterator } from './merged-iterator.js';
 
 /** A reader waits for the next leader of a partition for about as long as a writer does. */
-const retryMs = 100;
-const triesMax = 200;
+const triesMax = 280;
+const pace = { budget: 'streams', pause: 100 };
 /** A try that has lasted this long had a leader. */
 const servedMs = 5000;
-const moveCodes: ReadonlySet<unknown> = new Set(['unavailable', 'link-lost', 'not-executed', 'no-responders']);
 
 /** Reads partitions, which are given by their index. The past alone comes by time. With what follows, events come as they arrive, because a quiet partition would hold all back. */
 export function readPartitions(
@@ -62,9 +62,9 @@ function readPartition(
         return;
       } catch (error) {
         if (clock.now() - startMs > servedMs) tries = 0;
-        if (tries >= triesMax || !moveCodes.has(readField(error, 'code')) || !hasCopies(stream.name)) throw error;
+        if (tries >= triesMax || !isFailover(error) || !hasCopies(stream.name)) throw error;
+        await sleep(clock, retryPauseMs(clock, pace, error));
       }
-      await sleep(clock, retryMs);
     }
   });
 }
