@@ -1,6 +1,7 @@
 import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
+import { isBadMessage } from '../../core/failures.js';
 import { Pending } from '../../core/pending.js';
-import { sleep } from '../../core/time/waiting.js';
+import { retryWhile } from '../../core/time/retry.js';
 import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
 
 /** Records that are stored together. */
@@ -15,15 +16,8 @@ const groupBytesMax = 1024 * 1024;
 /** What waits in memory while the queue is away or slow. More is refused. */
 const waitingMax = 200_000;
 const waitingBytesMax = 128 * 1024 * 1024;
-/** Another attempt would not help. */
-const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'disk-full',
-  'disk-failed',
-  'too-large',
-  'invalid-value',
-  'invalid-options',
-  'invalid-topic',
-]);
+/** Like a bad message, these end the attempts: the queue is there, and refuses. */
+const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'disk-failed', 'invalid-options']);
 
 /** Brings records to one queue, in order. It keeps them while the queue changes its leader. */
 export class QueueWriter {
@@ -116,16 +110,17 @@ export class QueueWriter {
     const refuseAll = (error: unknown): Refusals =>
       new Map(records.map((_, index) => [index, ClusterError.from(error, 'unavailable')]));
     const mayRepeat = records.some((record) => record.mayRepeat === true);
-    for (let attempt = 0; !this.#isStopped; attempt += 1) {
-      const refusals = await queues.append(this.#stream, records, mayRepeat || attempt > 0).catch(refuseAll);
-      const passing = [...refusals.values()].find(({ code }) => !finalCodes.has(code));
+    const plan = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
+    const ended = await retryWhile(clock, plan, async (attempt) => {
+      const refusals = await queues.append(this.#stream, records, mayRepeat || attempt > 1).catch(refuseAll);
+      const passing = [...refusals.values()].find((error) => !isBadMessage(error) && !refusalCodes.has(error.code));
       if (passing === undefined) return refusals;
-      if (attempt === 100) {
+      if (attempt === 130) {
         log.warn('messages wait in memory for the queue of a bridge', { bridge, error: passing.message });
       }
-      await sleep(clock, 200);
-    }
-    return refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
+      throw passing;
+    });
+    return ended ?? refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
   }
 }
 

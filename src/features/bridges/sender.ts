@@ -1,6 +1,7 @@
 import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
+import { retryWhile } from '../../core/time/retry.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { sleep } from '../../core/time/waiting.js';
 import { readRouteMark, routeHeader, routeMarkToText } from './machine/marks.js';
@@ -216,16 +217,14 @@ export class Sender {
   async #bury({ item, reason, text }: GivenUp<Outgoing>): Promise<void> {
     const { dead, clock, log, name: bridge, onProgress } = this.#parts;
     const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
-    while (!this.#isStopped && item.stage !== 'finished') {
-      try {
-        await dead.add({ ...item.record, headers: this.#forwards.completeHeaders(item.record) }, failure);
-        this.window.drop(item, reason);
-        this.#report([item], failure);
-      } catch (error) {
-        log.error('a bridge cannot store a dead letter, and retries', { bridge, error });
-        await sleep(clock, againMs);
-      }
-    }
+    const isWanted = (): boolean => !this.#isStopped && item.stage !== 'finished';
+    const onRetry = (error: unknown): void =>
+      log.error('a bridge cannot store a dead letter, and retries', { bridge, error });
+    await retryWhile(clock, { budget: 'dead letters', pause: againMs, isWanted, onRetry }, async () => {
+      await dead.add({ ...item.record, headers: this.#forwards.completeHeaders(item.record) }, failure);
+      this.window.drop(item, reason);
+      this.#report([item], failure);
+    });
     onProgress();
     this.run();
   }
