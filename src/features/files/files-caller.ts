@@ -1,7 +1,8 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
-import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { isTransient } from '../../core/failures.js';
+import { retry, type RetryPlan } from '../../core/time/retry.js';
+import { endsInTime } from '../../core/time/waiting.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 
 /** How a program or a command reaches the service of files. */
@@ -21,44 +22,32 @@ export interface FilesCaller {
 const patienceMs = 30_000;
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
-const passingCodes: ReadonlySet<unknown> = new Set([
-  'unavailable',
-  'no-responders',
-  'not-executed',
-  'link-lost',
-  'deadline-exceeded',
-  'quorum-lost',
-  'overloaded',
-]);
-
 /** Says whether the same call may succeed later. */
 export function canPass(error: unknown): boolean {
-  if (readField(error, 'details') === 'absent') return false;
-  const code = readField(error, 'code');
-  return passingCodes.has(code) || (code === 'stopped' && readField(error, 'node') !== undefined);
+  return readField(error, 'details') !== 'absent' && isTransient(error);
 }
 
 /** Runs work that may run twice, and again while the cluster replaces a node: until `endMs`, or for 30 s after the first failure. */
-export async function repeatWhileAway<Result>(
+export function repeatWhileAway<Result>(
   { clock, signal, onRetry }: Pick<FilesCaller, 'clock' | 'signal' | 'onRetry'>,
   work: () => Promise<Result>,
   endMs?: number,
 ): Promise<Result> {
   let untilMs = endMs;
-  for (let pauses = 0; ; pauses += 1) {
+  const plan: RetryPlan = {
+    budget: 'files',
+    pause: backoff,
+    isIdempotent: true,
+    untilMs: () => (untilMs ??= clock.now() + patienceMs),
+    classify: (error) => (canPass(error) ? 'unknown' : 'final'),
+    onRetry,
+  };
+  return retry(clock, plan, () => {
     if (signal?.aborted === true) {
       throw new ClusterError('cancelled', 'the transfer was aborted', { cause: signal.reason });
     }
-    const pauseMs = retryDelayMs(backoff, pauses);
-    try {
-      return await work();
-    } catch (error) {
-      untilMs ??= clock.now() + patienceMs;
-      if (!canPass(error) || clock.now() + pauseMs >= untilMs) throw error;
-      onRetry?.(error);
-    }
-    await sleep(clock, pauseMs);
-  }
+    return work();
+  });
 }
 
 /** Calls a method with `repeatWhileAway`. */
@@ -85,6 +74,7 @@ export function persistBriefly<W extends Wire>(
     'the store of files has not answered in 30 s: see scalebus status',
   );
   const attempt = async (): Promise<WireOutput<W>> => {
+    if (clock.now() >= endMs) throw failure;
     // The timeout of the call comes after `endMs`, so that it does not hide the cause.
     const answer = caller.call(wire, input, { timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
     if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([answer])))) throw failure;

@@ -6,6 +6,7 @@ import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Secrets } from '../../core/secrets.js';
 import { every } from '../../core/time/every.js';
+import { retryPauseMs } from '../../core/time/retry.js';
 import { createFairSerializer } from '../../core/time/serializer.js';
 import { sleep, waitUntil } from '../../core/time/waiting.js';
 import { majorityMs } from '../../core/time/cautious-time.js';
@@ -211,7 +212,7 @@ export class HubCopies {
         if (hasEnded()) return;
         if (canPass(error)) {
           logger.debug('the transfer of a file from the hub was interrupted', { file: copy.seal.name, error });
-          await sleep(clock, retryMs);
+          await sleep(clock, retryPauseMs(clock, { budget: 'files', pause: retryMs }, error));
         } else {
           logger.warn('a file of the hub could not be fetched', { file: copy.seal.name, error });
           this.#refusals.set(copy.content, { error, untilMs: clock.now() + refusalMs });
