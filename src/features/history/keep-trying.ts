@@ -1,7 +1,8 @@
 import { CancelSource } from '../../core/cancel.js';
 import { errorText, readField, withoutCode } from '../../core/errors.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { isTransient } from '../../core/failures.js';
+import type { Backoff } from '../../core/time/backoff.js';
+import { retryWhile } from '../../core/time/retry.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 
@@ -15,16 +16,7 @@ export interface Trying {
 
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 /** The first tries usually wait for other nodes, which is no fault. */
-const quietTries = 6;
-const waitingCodes: ReadonlySet<unknown> = new Set([
-  'unavailable',
-  'no-responders',
-  'not-executed',
-  'link-lost',
-  'deadline-exceeded',
-  'quorum-lost',
-  'conflict',
-]);
+const quietTries = 7;
 
 /** Starts the history of the option of a node, for which no resource does that. */
 export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying {
@@ -32,33 +24,24 @@ export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying 
   const end = new CancelSource();
   let clear: (() => void) | undefined;
   let reported: string | undefined;
-  const tryOnce = (tries: number): Promise<boolean> =>
-    run().then(
-      () => true,
-      (error: unknown) => {
-        const message = `the history does not record: ${withoutCode(errorText(error))}`;
-        const isWaiting = tries < quietTries && waitingCodes.has(readField(error, 'code'));
-        if (isWaiting || end.cancelled || message === reported) {
-          logger.debug('the start of the history has failed', { tries, error });
-          return false;
-        }
-        reported = message;
-        logger.error(message, { error });
-        clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
-        return false;
-      },
-    );
-  const firstTry = tryOnce(0);
-  const repeat = async (): Promise<void> => {
-    for (let tries = 1, isRunning = await firstTry; !isRunning && !end.cancelled; tries += 1) {
-      const isStopped = await waitFor(clock, retryDelayMs(backoff, tries - 1), (wake) => end.listen(wake));
-      if (!isStopped) isRunning = await tryOnce(tries);
+  const firstTry = run();
+  const onRetry = (error: unknown, attempt: number): void => {
+    const message = `the history does not record: ${withoutCode(errorText(error))}`;
+    const isWaiting = attempt <= quietTries && (isTransient(error) || readField(error, 'code') === 'conflict');
+    if (isWaiting || end.cancelled || message === reported) {
+      return logger.debug('the start of the history has failed', { tries: attempt - 1, error });
     }
-    clear?.();
+    reported = message;
+    logger.error(message, { error });
+    clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
   };
-  const ended = repeat();
+  const ended = retryWhile(
+    clock,
+    { budget: 'history', pause: backoff, isWanted: () => !end.cancelled, wake: (done) => end.listen(done), onRetry },
+    (attempt) => (attempt === 1 ? firstTry : run()),
+  ).then(() => clear?.());
   return {
-    firstTry,
+    firstTry: Promise.allSettled([firstTry]),
     stop: () => {
       end.cancel();
       return ended;

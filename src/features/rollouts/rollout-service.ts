@@ -4,7 +4,9 @@ import { choice, count, fields, list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError, mayHaveRun } from '../../core/errors.js';
+import { isFailover } from '../../core/failures.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { retryPauseMs } from '../../core/time/retry.js';
 import { sleep, waitUntil } from '../../core/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
@@ -145,7 +147,7 @@ class LeaderRoute {
         if (!mayAskAgain(wire, ClusterError.from(error, 'internal'))) throw error;
         cause = error;
       }
-      await sleep(parts.clock, askAgainMs);
+      await sleep(parts.clock, retryPauseMs(parts.clock, { budget: 'rollouts', pause: askAgainMs }, cause));
     }
   }
 
@@ -163,6 +165,6 @@ class LeaderRoute {
 
 function mayAskAgain({ name }: Wire, error: ClusterError): boolean {
   if (error.code === 'unavailable') return true;
-  const isLost = ['link-lost', 'stopped', 'not-executed', 'no-responders'].includes(error.code);
+  const isLost = isFailover(error) || error.code === 'stopped';
   return isLost && (!mayHaveRun(error) || (name !== 'retry' && name !== 'resume'));
 }

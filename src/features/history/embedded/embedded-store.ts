@@ -2,7 +2,9 @@ import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-ty
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import { isFailover } from '../../../core/failures.js';
 import type { Logger } from '../../../core/logger.js';
+import { retryPauseMs } from '../../../core/time/retry.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import { isAtLimit } from '../../../state/streams/api/engine.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
@@ -44,16 +46,9 @@ interface Question<Item> {
 
 /** How long a question waits for a new leader, from its first failure on. */
 const takeOverMs = 15_000;
-const retryMs = 100;
+const pace = { budget: 'history', pause: 100 };
 /** Batches that the leader may send ahead. */
 const credit = 2;
-const passingCodes: ReadonlySet<unknown> = new Set([
-  'unavailable',
-  'no-responders',
-  'not-found',
-  'not-executed',
-  'link-lost',
-]);
 /** About the bytes of one record of `write`. The leader takes it in one step. */
 const writeBytesMax = 128 * 1024;
 const writesAtOnce = 8;
@@ -240,8 +235,8 @@ export class EmbeddedStore implements HistoryStore {
           if (clock.now() >= untilMs) {
             throw new ClusterError('deadline-exceeded', withoutCode(errorText(error)), { cause: error });
           }
+          await waitFor(clock, retryPauseMs(clock, pace, error), (wake) => cancel.listen(wake));
         }
-        await waitFor(clock, retryMs, (wake) => cancel.listen(wake));
       }
     } finally {
       unlisten();
@@ -250,7 +245,7 @@ export class EmbeddedStore implements HistoryStore {
 }
 
 function isPassing(error: unknown): boolean {
-  return passingCodes.has(readField(error, 'code')) && !isLessComplete(error);
+  return (isFailover(error) || readField(error, 'code') === 'not-found') && !isLessComplete(error);
 }
 
 async function* once<Answer>(answer: Promise<Answer>): AsyncGenerator<Answer, void> {
