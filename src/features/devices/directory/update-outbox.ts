@@ -2,6 +2,7 @@ import { hashText } from '../../../core/hash.js';
 import { SplitMap } from '../../../core/collections/split-map.js';
 import { isData } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';
+import { retryPauseMs } from '../../../core/time/retry.js';
 import { sleep, waitFor } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
@@ -345,7 +346,8 @@ export class UpdateOutbox {
         // A value that cannot be encoded must not hold back the states of its slot.
         if (readField(error, 'code') === 'invalid-value') this.#dropValues(updates);
         for (const { name } of updates) names.add(name);
-        await sleep(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
+        const pause = readField(error, 'code') === 'overloaded' ? 1000 : 100;
+        await sleep(clock, retryPauseMs(clock, { budget: 'device updates', pause }, error));
       }
     }
     this.#due.delete(slot);

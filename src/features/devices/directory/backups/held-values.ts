@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../../core/errors.js';
+import { retryPauseMs } from '../../../../core/time/retry.js';
 import { endsInTime, sleep } from '../../../../core/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
@@ -202,7 +203,7 @@ export class HeldValues {
       } catch (error) {
         reportRetry(this.#context, error);
         queue.push(next);
-        await sleep(clock, 100);
+        await sleep(clock, retryPauseMs(clock, { budget: 'held values', pause: 100 }, error));
       }
     }
   }
