@@ -2,13 +2,14 @@ import { existsSync } from 'node:fs';
 import { readVariable } from '../../config/settings.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import { isFailover } from '../../core/failures.js';
 import { every } from '../../core/time/every.js';
+import { retry, type RetryPlan } from '../../core/time/retry.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import { toAlarmLine } from './alarm-line.js';
-import { askAgain } from './ask-again.js';
 import { DevDevices } from './dev-devices.js';
 import { DevNodes } from './dev-nodes.js';
 import { applyResources } from './dev-resources.js';
@@ -143,14 +144,23 @@ class RunningProject {
   }
 
   #ask(run: (work: GuestWork) => Promise<void>): Promise<void> {
-    return askAgain(
-      () => this.#nodes.connect(run),
-      async (why) => {
-        if (this.#terminal.signal.aborted) return false;
-        this.#terminal.note(`waiting for the cluster: ${why}`);
-        return this.#pause(2000);
+    const { clock, signal } = this.#terminal;
+    const plan: RetryPlan = {
+      budget: 'dev',
+      pause: 2000,
+      isIdempotent: true,
+      untilMs: Infinity,
+      wake: (done) => onAbort(signal, done),
+      onRetry: (error, attempt) => {
+        // On a busy machine each attempt takes long, so their number is the limit.
+        if (attempt === 6 || signal.aborted) throw error;
+        this.#terminal.note(`waiting for the cluster: ${withoutCode(errorText(error))}`);
       },
-    );
+    };
+    return retry(clock, plan, () => {
+      signal.throwIfAborted();
+      return this.#nodes.connect(run);
+    });
   }
 
   async #try(outcome: () => string, work: () => Promise<void>): Promise<void> {
@@ -175,8 +185,7 @@ class RunningProject {
         });
       } catch (error) {
         // The end of a node has its own line.
-        const isAway = ['link-lost', 'unavailable'].includes(ClusterError.from(error, 'internal').code);
-        if (!isAway && !terminal.signal.aborted) terminal.note(`alarms are not shown: ${errorText(error)}`);
+        if (!isFailover(error) && !terminal.signal.aborted) terminal.note(`alarms are not shown: ${errorText(error)}`);
       }
     } while (await this.#pause(1000));
   }
