@@ -1,6 +1,8 @@
 import type { CancelToken } from '../../core/cancel.js';
+import type { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { HeldItems } from '../access/held-items.js';
+import type { retriedByCaller } from './machine/retry-policy.js';
 
 /** How one method of a contract works: one answer, many items, items in both directions, or no answer. */
 export type MethodKind = 'call' | 'stream' | 'channel' | 'one-way';
@@ -66,6 +68,8 @@ export interface InvokeOptions {
   readonly idempotencyKey?: string;
   /** Cancels the call. */
   readonly cancel?: CancelToken;
+  /** @internal */
+  readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
   /** @internal Counts the items of a stream for the login that reads them. */
   readonly holdItems?: (() => HeldItems | undefined) | undefined;
 }

@@ -3,6 +3,7 @@ import type { ClusterError } from '../../core/errors.js';
 import type { MethodKind } from './api.js';
 import type { Strategy, Candidate } from './machine/balance.js';
 import type { CreditSource } from './credit-source.js';
+import type { retriedByCaller } from './machine/retry-policy.js';
 import type { LossySource } from './sources.js';
 import type { ContractMethods, HandlerOutput, MethodDefinition, MethodInput } from './contract.js';
 
@@ -110,6 +111,8 @@ export interface CallOptions {
   readonly instanceId?: string;
   /** Calls only instances that have all of these tags. */
   readonly tags?: Readonly<Record<string, string>>;
+  /** @internal */
+  readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
 }
 
 /** Options of a call with many items. */

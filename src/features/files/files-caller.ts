@@ -1,3 +1,4 @@
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { isTransient } from '../../core/failures.js';
@@ -20,6 +21,7 @@ export interface FilesCaller {
 
 /** Longer than a stream and the registry need to replace a dead node. */
 const patienceMs = 30_000;
+const once = { [retriedByCaller]: canPass };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
 /** Says whether the same call may succeed later. */
@@ -58,7 +60,7 @@ export function persist<W extends Wire>(
   timeoutMs = 60_000,
 ): Promise<WireOutput<W>> {
   const { signal } = caller;
-  return repeatWhileAway(caller, () => caller.call(wire, input, { timeoutMs, ...(signal && { signal }) }));
+  return repeatWhileAway(caller, () => caller.call(wire, input, { ...once, timeoutMs, ...(signal && { signal }) }));
 }
 
 /** Like `persist`, for a method that moves no bytes. All attempts together have 30 s, and then the last error that a node gave counts. */
@@ -76,7 +78,7 @@ export function persistBriefly<W extends Wire>(
   const attempt = async (): Promise<WireOutput<W>> => {
     if (clock.now() >= endMs) throw failure;
     // The timeout of the call comes after `endMs`, so that it does not hide the cause.
-    const answer = caller.call(wire, input, { timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
+    const answer = caller.call(wire, input, { ...once, timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
     if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([answer])))) throw failure;
     return answer;
   };

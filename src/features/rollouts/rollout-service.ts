@@ -1,3 +1,4 @@
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import type { Resolved } from '../../config/field.js';
 import { choice, count, fields, list, text } from '../../config/kinds.js';
@@ -142,7 +143,8 @@ class LeaderRoute {
       }
       try {
         const isThere = node !== name && nodesOf(rpc, rolloutService).includes(node);
-        if (isThere) return await ask(rpc, wire, input, { node, timeoutMs, headers: { [passedHeader]: name } });
+        const options = { node, timeoutMs, headers: { [passedHeader]: name }, [retriedByCaller]: isFailover };
+        if (isThere) return await ask(rpc, wire, input, options);
       } catch (error) {
         if (!mayAskAgain(wire, ClusterError.from(error, 'internal'))) throw error;
         cause = error;

@@ -127,7 +127,7 @@ const creditMax = 0x7fff_ffff;
 
 const keyLengthMax = 255;
 
-const sharedNames: readonly (keyof CallOptions & keyof StreamOptions)[] = [
+const sharedNames: readonly (keyof CallOptions & keyof StreamOptions & string)[] = [
   'timeoutMs',
   'signal',
   'headers',
@@ -137,8 +137,8 @@ const sharedNames: readonly (keyof CallOptions & keyof StreamOptions)[] = [
   'instanceId',
   'tags',
 ];
-const callNames: ReadonlySet<string> = new Set<keyof CallOptions>([...sharedNames, 'idempotencyKey']);
-const streamNames: ReadonlySet<string> = new Set<keyof StreamOptions>([...sharedNames, 'credit']);
+const callNames: ReadonlySet<string> = new Set<keyof CallOptions & string>([...sharedNames, 'idempotencyKey']);
+const streamNames: ReadonlySet<string> = new Set<keyof StreamOptions & string>([...sharedNames, 'credit']);
 const clientNames: ReadonlySet<string> = new Set<keyof ClientOptions>(['select', 'timeoutMs', 'retry']);
 const waitNames: ReadonlySet<string> = new Set<keyof WaitOptions>(['instancesMin', 'timeoutMs']);
 const invokeNames: ReadonlySet<string> = new Set([

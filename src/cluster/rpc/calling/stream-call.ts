@@ -4,6 +4,7 @@ import { ClusterError, notRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
 import type { WheelEntry } from '../../../core/time/timer-wheel.js';
 import { isSystemService } from '../../access/system-names.js';
+import { retriedByCaller } from '../machine/retry-policy.js';
 import type { ActiveCall } from './call-queue.js';
 import { nameCall, rejectAtCaller } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
@@ -284,7 +285,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     // After an item even an idempotent stream is not repeated, because the reader would get the first items twice.
     const mayRepeat = idempotent && !this.#flowing && this.#parts.method.kind === 'stream';
     const judged = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attempt };
-    const delayMs = this.#flowing ? undefined : retry.decide(judged);
+    const isLeftToCaller = this.#parts.options[retriedByCaller]?.(error) === true;
+    const delayMs = this.#flowing || isLeftToCaller ? undefined : retry.decide(judged);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);

@@ -13,6 +13,7 @@ import {
   type StreamRequest,
   type StreamSink,
 } from '../../link/api.js';
+import { retriedByCaller } from '../machine/retry-policy.js';
 import { rejectAtCaller } from './caller-stack.js';
 import { CallQueue, type QueuedCall } from './call-queue.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
@@ -306,14 +307,13 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 
   /** One attempt failed. Starts another one or ends the call. */
   #failed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
-    const { shared, retry, idempotent } = this.#method;
+    const { shared } = this.#method;
     const target = this.#target;
     this.#leaveTarget(peerFailed);
     this.#current = undefined;
-    const { code } = error;
     const past = this.#past;
     const attempt = (past?.count ?? 0) + 1;
-    const delayMs = retry.decide({ code, notExecuted, idempotent, attempt });
+    const delayMs = this.#findRetryDelay(error, notExecuted, attempt);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#settle();
@@ -334,6 +334,12 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     shared.clock.setTimer(retryAt, () => {
       if (this.queue !== undefined) this.#try(shared.turn.now());
     });
+  }
+
+  #findRetryDelay(error: ClusterError, notExecuted: boolean, attempt: number): number | undefined {
+    if (this.#plan.options[retriedByCaller]?.(error) === true) return undefined;
+    const { retry, idempotent } = this.#method;
+    return retry.decide({ code: error.code, notExecuted, idempotent, attempt });
   }
 
   /** Ends the call from this side and cancels it at the other. */

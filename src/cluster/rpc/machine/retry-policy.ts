@@ -25,6 +25,9 @@ export const retryDefaults: RetryOptions = {
   budgetMax: 64,
 };
 
+/** The key of an internal option of calls: the errors that the caller retries itself. They end the call at once, so that only one layer retries. */
+export const retriedByCaller: unique symbol = Symbol('retriedByCaller');
+
 /** How one attempt failed. */
 export interface AttemptFailure {
   readonly code: ErrorCode;

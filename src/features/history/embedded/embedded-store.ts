@@ -1,3 +1,4 @@
+import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.js';
 import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-types.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
@@ -222,7 +223,13 @@ export class EmbeddedStore implements HistoryStore {
       for (let hasBegun = false; ;) {
         try {
           const node = findLeader();
-          const options = { node, instanceId: streams.id, signal: abort.signal, timeoutMs: Infinity };
+          const options = {
+            node,
+            instanceId: streams.id,
+            signal: abort.signal,
+            timeoutMs: Infinity,
+            [retriedByCaller]: isPassing,
+          };
           for await (const item of node === self ? here(await seat.find()) : there(options)) {
             hasBegun = true;
             yield item;

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { retriedByCaller } from '../../../src/cluster/rpc/machine/retry-policy.js';
+import { isFailover, isOverload } from '../../../src/core/failures.js';
+import { call, ClusterError, defineService, stream } from '../../../src/index.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('a call whose caller retries', () => {
+  it('is repeated only after the errors that the caller leaves to it', async () => {
+    const methods = { ask: call({ idempotent: true }), read: stream<undefined, number>({ idempotent: true }) };
+    const service = defineService('away', { version: '1.0.0', methods });
+    const cluster = new SimCluster(1, ['one']);
+    const { rpc } = await cluster.settle(cluster.start('one'));
+    let attempts = 0;
+    const refuse = (): never => {
+      attempts += 1;
+      throw new ClusterError('unavailable', 'not the leader');
+    };
+    rpc.register(service, { ask: refuse, read: refuse });
+    const count = async (work: () => Promise<unknown>): Promise<number> => {
+      attempts = 0;
+      await cluster.settle(assert.rejects(work, { code: 'unavailable' }));
+      return attempts;
+    };
+    for (const isRetried of [isFailover, isOverload]) {
+      const options = { [retriedByCaller]: isRetried };
+      const expected = isRetried === isFailover ? 1 : 4;
+      assert.equal(await count(() => rpc.client(service).ask(undefined, options)), expected);
+      assert.equal(await count(() => rpc.invoke('away', 'ask', undefined, options)), expected);
+      const items = rpc.invokeStream('away', 'read', undefined, options);
+      assert.equal(await count(() => items[Symbol.asyncIterator]().next()), expected);
+    }
+  });
+});
