@@ -99,7 +99,8 @@ export class AppendQueue {
       const batch = this.#take();
       const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
       const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
-      const tries: Tries = { records: batch.map(({ record }) => record), beatOf, isBrief };
+      const records = batch.map(({ record }) => record);
+      const tries: Tries = { records, beatOf, isBrief, followsLeader: this.#hasCopies };
       try {
         const results = await this.#sendBatch(tries);
         batch.forEach(({ resolve, reject }, index) => {

@@ -1,5 +1,7 @@
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
 import { begun, ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
+import { isFailover } from '../../core/failures.js';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
 import { packRecords } from './machine/packed-records.js';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
@@ -42,9 +44,9 @@ export class RemoteStreams implements StreamHost {
   async append(
     stream: string,
     records: readonly NewRecord[],
-    { beatOf, isBrief }: AppendWishes = {},
+    { beatOf, isBrief, followsLeader }: AppendWishes = {},
   ): Promise<readonly AppendResult[]> {
-    const options = { node: this.#node };
+    const options = { node: this.#node, [retriedByCaller]: followsLeader === true ? isFailover : undefined };
     // A lone record gains nothing, and it may be too large to copy it once more.
     if (records.length > 1 && this.#plainCallsLeft === 0) {
       const packed = packRecords(records);

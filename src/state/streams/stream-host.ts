@@ -101,6 +101,8 @@ export interface AppendWishes {
   readonly beatOf?: string | undefined;
   /** Nobody reads their receipts. If all are stored, each result may be the receipt of the last one. */
   readonly isBrief?: boolean | undefined;
+  /** The caller follows a failover itself, so the call is not repeated at the old leader. */
+  readonly followsLeader?: boolean | undefined;
 }
 
 /**
