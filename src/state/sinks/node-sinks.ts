@@ -5,9 +5,11 @@ import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
+import type { CallOptions, ServiceClient } from '../../cluster/rpc/service-types.js';
 import { must } from '../../core/assert.js';
 import { ClusterError, readField, withoutCode } from '../../core/errors.js';
+import { isTransient } from '../../core/failures.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
 import { findBusTenant, findTenant } from '../../core/tenant-names.js';
@@ -542,12 +544,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> {
-    return must(this.#client, 'sinks that have started').take({ taker: id, event }, { node, timeoutMs: takeMs });
+    return must(this.#client, 'sinks that have started').take({ taker: id, event }, toTakeOptions(node));
   }
 
   #takeThereForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
     const client = must(this.#client, 'sinks that have started');
-    const send = () => client.take({ taker: id, event, readsBusy: true }, { node, timeoutMs: takeMs });
+    const send = () => client.take({ taker: id, event, readsBusy: true }, toTakeOptions(node));
     return resolved.then(() => beginOutsideCalls(send)).then(this.#throwIfBusy);
   }
 
@@ -706,4 +708,9 @@ function toBusyText(error: unknown): string {
   if (readField(readField(error, 'details'), 'isBackpressure') === true) throw error;
   if (error instanceof ClusterError && error.code === 'overloaded') return withoutCode(error.message);
   throw error;
+}
+
+/** The queue of the sink retries, in order and at a limited rate. */
+function toTakeOptions(node: string): CallOptions {
+  return { node, timeoutMs: takeMs, [retriedByCaller]: isTransient };
 }
