@@ -1,6 +1,7 @@
 import { toMonotonicMs } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { WindowLimit } from '../../core/time/rate-limit.js';
+import { nextTurn, sleep } from '../../core/time/waiting.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { WillFields } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
@@ -13,6 +14,7 @@ import {
   done,
   type OfConnection,
   type OpenCommand,
+  tentativeMark,
 } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
@@ -29,13 +31,15 @@ export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 
   readonly will: WillFields | undefined;
   /** Is asked about the subscriptions of a stored session, before the client gets their messages. */
   readonly asked?: AskedRights | undefined;
+  /** See `PacketConnection.wasClosedByPeer`. */
+  readonly isClosing?: () => boolean;
 }
 
 /** Gets the session of a client, or the reason code of a refusal. Returns false if the client has gone meanwhile. */
 export type OnOpened = (opened: SessionEntry | number) => boolean;
 
 interface Connection {
-  readonly opening: OpenCommand;
+  opening: OpenCommand;
   readonly client: SessionClient;
   /** Until the session is open, the notices of its slot wait here. */
   entry: SessionEntry | ConnectionNotice[];
@@ -65,8 +69,8 @@ export class BrokerSessions {
    */
   open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): () => void {
     const { cluster, clock } = this.#deps;
-    const { clientId, user, remote, level, receiveMax, expiryMs, asked } = wish;
-    const id = cluster.nextId();
+    const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
+    const id = cluster.nextId() + tentativeMark;
     const opening: OpenCommand = {
       kind: 'open',
       clientId,
@@ -77,19 +81,46 @@ export class BrokerSessions {
       will: wish.will && toWillRecord(wish.will, clientId),
     };
     const connection: Connection = { opening, client, entry: [], isAbandoned: false };
-    const slot = cluster.slotOf(clientId);
-    this.#byId.set(id, connection);
+    this.#post(connection, wish, onOpened);
+    return () => {
+      connection.isAbandoned = true;
+      this.#endWait(connection.opening.connection.id);
+    };
+  }
+
+  #post(connection: Connection, wish: SessionWish, onOpened: OnOpened): void {
+    const { cluster } = this.#deps;
+    const [{ opening }, { asked }] = [connection, wish];
+    const slot = cluster.slotOf(opening.clientId);
+    this.#byId.set(opening.connection.id, connection);
     this.#bySlot[slot]?.add(opening);
     cluster.outbox.post([slot], opening, (answer) => {
       const proceed = (isAnswered: boolean): void =>
         this.#awaitWill(connection, isAnswered ? answer : { kind: 'done', code: codes.unavailable }, onOpened);
-      if (asked === undefined || answer.kind !== 'opened') proceed(true);
+      if (answer.kind === 'done' && answer.code === codes.takenOver) void this.#takeOver(connection, wish, onOpened);
+      else if (asked === undefined || answer.kind !== 'opened') proceed(true);
       else void asked.prepareFilters(answer.subscriptions, []).then(proceed);
     });
-    return () => {
-      connection.isAbandoned = true;
-      this.#endWait(id);
-    };
+  }
+
+  /** Another node has a connection of this client id. Only an attempt whose client still waits may end that one. */
+  async #takeOver(connection: Connection, wish: SessionWish, onOpened: OnOpened): Promise<void> {
+    const { cluster, clock } = this.#deps;
+    const { opening } = connection;
+    const untilMs = clock.now() + hangUpMsMax;
+    for (let turn = 0; !connection.isAbandoned && clock.now() < untilMs; turn += 1) {
+      if (turn >= hangUpTurns && wish.isClosing?.() !== true) break;
+      // A timer alone can fire in the same turn.
+      await nextTurn(clock);
+      await sleep(clock, 1);
+    }
+    // A `check` may have listed the first id, and the slot disconnects what it has not recorded.
+    connection.entry = [];
+    if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
+    this.#byId.delete(opening.connection.id);
+    this.#bySlot[cluster.slotOf(opening.clientId)]?.delete(opening);
+    connection.opening = { ...opening, connection: { ...opening.connection, id: cluster.nextId() } };
+    this.#post(connection, wish, onOpened);
   }
 
   /** The broker stops, so sessions no longer wait for other nodes. */
@@ -273,6 +304,11 @@ function toWillRecord(will: WillFields, publisher: string): WillRecord {
   const expiresAt = messageExpiry === undefined ? undefined : toMonotonicMs(messageExpiry * 1000);
   return { message: messageToBytes({ ...will, properties, expiresAt, publisher }, 0), delayMs: willDelay * 1000 };
 }
+
+/** The end of a connection is read some turns of the event loop after its CONNECT, even if both arrived long ago. */
+const hangUpTurns = 4;
+/** A closed connection that lasts longer has sent messages behind its CONNECT, which need the session. */
+const hangUpMsMax = 2000;
 
 /** A client on a bad network replaces its own dead connection now and then. More takeovers in the period point to two clients with one id. */
 const usualTakeoversMax = 2;

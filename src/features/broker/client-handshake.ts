@@ -302,6 +302,7 @@ export class ClientHandshake implements PacketHandlers {
       receiveMax,
       remote: connection.remote,
       asked,
+      isClosing: () => connection.wasClosedByPeer === true,
     };
     this.#abandon = context.openSession(client, wish, (opened) => {
       this.#endLogin(typeof opened !== 'number');

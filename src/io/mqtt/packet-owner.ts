@@ -25,6 +25,8 @@ export interface PacketConnection {
   readonly isFull: boolean;
   /** Packets have come that the owner has not got yet. They outlast the connection for a limited time. */
   readonly hasBacklog: boolean;
+  /** The client has closed its side. On a busy node, `closed` can follow much later. */
+  readonly wasClosedByPeer?: boolean;
   /** The client is known: the time limit for that ends, and `limits` count from now on. */
   admit(limits: PacketLimits): void;
   /** Reads on after `onConnect`, or after `onPacket` has returned `wait`. */

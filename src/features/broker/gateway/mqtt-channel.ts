@@ -105,6 +105,10 @@ export class MqttChannel implements ConnectionHandlers {
     return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.heldBytes > 0));
   }
 
+  get wasClosedByPeer(): boolean {
+    return this.#deps.connection.wasClosedByPeer === true;
+  }
+
   /** Bytes that wait to be sent. */
   get bufferedBytes(): number {
     return this.#waitingBytes + this.#deps.connection.bufferedBytes;

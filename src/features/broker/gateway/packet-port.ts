@@ -64,6 +64,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return this.#deps.channel.hasBacklog;
   }
 
+  get wasClosedByPeer(): boolean {
+    return this.#deps.channel.wasClosedByPeer;
+  }
+
   admit({ silenceMs, keepsLarge }: PacketLimits): void {
     if (this.#state !== 'connecting' || this.closed) return;
     const { channel, packetBytesMax, onDone, count } = this.#deps;

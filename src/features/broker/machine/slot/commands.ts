@@ -18,6 +18,12 @@ export interface OpenCommand {
   readonly will: WillRecord | undefined;
 }
 
+/**
+ * An `open` whose connection id ends with this is answered with `takenOver` if another node has a connection of the client. It is a part
+ * of the id because earlier releases cannot read a new field. Their slots take that connection over at once.
+ */
+export const tentativeMark = '_';
+
 /** What a connected client does. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. */
 export type ClientCommand = OfConnection &
   (

@@ -2,7 +2,7 @@ import type { Sliced } from '../../../../core/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
-import { type Answer, done, type OfConnection, type OpenCommand } from './commands.js';
+import { type Answer, done, type OfConnection, type OpenCommand, tentativeMark } from './commands.js';
 import { encode } from './layout.js';
 import { SlotPacketUses } from './packet-uses.js';
 import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.js';
@@ -97,7 +97,7 @@ export class SlotClients {
   }
 
   open(command: OpenCommand, isRepeated: boolean): Answer {
-    const code = isRepeated ? codes.unavailable : this.#findRefusal(command);
+    const code = isRepeated ? codes.unavailable : (this.#findRefusal(command) ?? this.#findRival(command));
     if (code === undefined) this.#open(command);
     const client = this.findConnected({ clientId: command.clientId, connection: command.connection.id });
     if (client === undefined) return done(code ?? codes.unavailable);
@@ -224,6 +224,14 @@ export class SlotClients {
     if (this.#journal.isStoreFull) return codes.busy;
     const refusal = users?.usage.findRefusal(users.payerOf(account, findTenant(clientId)), 'sessions');
     return refusal === undefined ? undefined : codes.quota;
+  }
+
+  /** The client may have given this attempt up long ago, and the recorded connection may be its next one. */
+  #findRival({ clientId, connection: { id, node } }: OpenCommand): number | undefined {
+    const record = this.all.get(clientId)?.record;
+    if (record?.state !== 'connected' || !id.endsWith(tentativeMark)) return undefined;
+    const other = record.connection.node;
+    return other !== node && this.#journal.host.isBroker(other) ? codes.takenOver : undefined;
   }
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
