@@ -1,10 +1,20 @@
 import type { Clock } from '../core/clock.js';
 import type { Unlisten } from '../core/listeners.js';
 import { within } from '../core/time/waiting.js';
+import { perNode } from './host-of.js';
 import type { StopSteps } from './stop-steps.js';
 
 /** Longest wait for one module, so that a module that never ends does not keep its node from stopping. */
 export const moduleStopMsMax = 15_000;
+
+/**
+ * Moves the clients of a module to other nodes before any module stops. It MUST end within its own time limit plus `extraMs`, and a
+ * second call can only shorten that. Returns `undefined` if there is nothing to wait for.
+ */
+export type Evacuate = (extraMs: number) => Promise<void> | undefined;
+
+/** Those of the modules of a node. */
+export const evacuationsOf = perNode('evacuations', () => new Set<Evacuate>());
 
 interface NodeModule {
   readonly name: string;

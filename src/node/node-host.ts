@@ -20,7 +20,7 @@ import { hostKey } from '../host/host-of.js';
 import type { HostParts } from '../host/host-parts.js';
 import { auditOf } from '../host/node-audit.js';
 import { NodeFeatures, type StopStep } from '../host/node-features.js';
-import { NodeModules } from '../host/node-modules.js';
+import { evacuationsOf, NodeModules } from '../host/node-modules.js';
 import { NodeStartup } from '../host/node-startup.js';
 import { usageOf } from '../host/node-usage.js';
 import { StopSteps } from '../host/stop-steps.js';
@@ -315,6 +315,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   /** With `modules-first` this runs twice, because the last handlers may start further modules. */
   async #stopModules(): Promise<void> {
     const steps = this.#steps;
+    for (const evacuate of evacuationsOf(this)) {
+      const moving = evacuate(0);
+      if (moving !== undefined) await steps.step('clients', () => moving);
+    }
     await steps.step('features', () => this.#features.prepareStop());
     // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
     if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { createProgram } from '../../src/cli/commands.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.js';
+import { hostOf } from '../../src/host/host-of.js';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 
@@ -64,6 +66,17 @@ describe('the commands for an MQTT broker', function commands() {
     assert.equal(await scalebus('retained', 'ls'), 'b  QoS 1  2 B  x\\n');
     assert.match(await scalebus('retained', 'ls', 'a#'), /not an MQTT topic filter/);
     assert.match(await scalebus('client', 'ls', '--json'), /"subscriptions":\["room\/#"\]/);
+  });
+
+  it('say what a rebalancing has reached', async () => {
+    await connect(true);
+    assert.equal(await scalebus('client', 'rebalance'), 'a  1 -> 1 clients\ndisconnected 0\nbalanced');
+  });
+
+  it('rebalance nothing while a broker has an earlier release', async () => {
+    const earlier = defineService('scalebus.mqtt', { version: '1.0.0', methods: { kick: call<string, boolean>() } });
+    hostOf(node).rpc.register(earlier, { kick: () => false });
+    assert.match(await scalebus('client', 'rebalance'), /node a runs a release that cannot rebalance/);
   });
 
   it('say that no broker runs', async () => {

@@ -79,6 +79,13 @@ describe('the reference installation, under load', function production() {
     await checkHealthy();
   });
 
+  it('rebalances the clients after the restarts', async () => {
+    // Where the clients reconnect is their choice, so the outcome varies.
+    const printed = await machines.type(guideBlock('rebalance'));
+    assert.deepEqual(printed.match(/^\w+(?= {2}\d+ -> \d+ clients$)/gm), firstNodes);
+    await installation.checkNothingLost();
+  });
+
   it('restores a backup with all that was acknowledged before it, and nothing of the time after it', async () => {
     const since = (earlier: readonly Report[]): readonly Report[] =>
       installation.acknowledged.filter((report) => !earlier.some(({ id, n }) => id === report.id && n === report.n));

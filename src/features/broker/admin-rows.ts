@@ -37,3 +37,35 @@ export interface DenyReport {
   /** Nodes with a broker that did not confirm it. They get it when they can be reached again. */
   readonly missing: readonly string[];
 }
+
+/** What a broker tells those that move clients. */
+export interface BrokerLoad {
+  readonly clients: number;
+  /** How many of them have a will. */
+  readonly wills: number;
+  /** About how long its slowest logins take now. */
+  readonly loginMs: number;
+  readonly isLeaving: boolean;
+}
+
+/** Asks a broker to disconnect some clients. */
+export interface MoveOrder {
+  readonly count: number;
+  /** The nodes that clients of MQTT 5 are referred to. */
+  readonly to: readonly string[];
+  readonly withWills: boolean;
+}
+
+/** The input of `client rebalance`. */
+export interface RebalanceRequest {
+  readonly waitMs: number;
+  readonly withWills: boolean;
+}
+
+/** What `client rebalance` has reached. */
+export interface RebalanceReport {
+  readonly outcome: 'balanced' | 'sticky' | 'unmovable' | 'not-reconnected' | 'timeout' | 'interrupted';
+  readonly disconnected: number;
+  /** The connected clients of each broker. */
+  readonly nodes: readonly { readonly node: string; readonly before: number; readonly after: number }[];
+}

@@ -130,6 +130,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return connection.hasBacklog || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
   }
 
+  get hasWill(): boolean {
+    return this.#deps.connect.will !== undefined;
+  }
+
+  keepDevicesOnline(): (() => void) | undefined {
+    // A stored session shows that its client id stays the same.
+    const isRecognized = this.#entry?.isStored === true || this.#device?.takesCommands === true;
+    return isRecognized ? this.#device?.postponeEnd() : undefined;
+  }
+
   isOpen(): boolean {
     return !this.#isOver;
   }

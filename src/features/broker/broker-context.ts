@@ -82,6 +82,9 @@ export interface ConnectedClient extends ClientFacts {
   readonly awaitsAcknowledgement: boolean;
   /** It has sent packets that are read but not carried out, or a QoS 0 message that is not yet passed on. */
   readonly hasBacklog: boolean;
+  readonly hasWill: boolean;
+  /** Its devices outlast its connection until the result is called. `undefined` if its next connection might not take them over. */
+  keepDevicesOnline(): (() => void) | undefined;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
   /** Disconnects the client without its will. */

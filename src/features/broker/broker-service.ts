@@ -1,12 +1,16 @@
 import { ChangedAccounts } from './access/changed-accounts.js';
 import type { Broker } from './broker.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { read } from '../../config/read.js';
 import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
+import { type Evacuate, evacuationsOf } from '../../host/node-modules.js';
 import { addReadinessCheck } from '../../host/readiness.js';
 import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { brokerContract } from './operations.js';
+import { Evacuation } from './moving/evacuation.js';
+import { Rebalance } from './moving/rebalance.js';
+import { brokerContract, rebalanceInput } from './operations.js';
 
 /** The service of a running broker. */
 export interface BrokerService {
@@ -19,14 +23,19 @@ export interface BrokerService {
  * Offers the service for operators, and answers the probes of the node. The brokers also find each other by the service, so it MUST run from
  * before `whenReady` until after `stop` of the broker.
  */
-export function serveBroker(node: HostNode, broker: Broker): BrokerService {
+export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Promise<void>): BrokerService {
+  const evacuation = new Evacuation(node, broker, closePorts);
+  const evacuate: Evacuate = (extraMs) => evacuation.run(extraMs);
+  evacuationsOf(node).add(evacuate);
   const changed = new ChangedAccounts(node.parts.access, node.parts.clock);
   const unlisten = broker.onRevoked((user, { findRights }) => {
     if (findRights !== undefined) changed.add(user);
   });
-  const removeCheck = addReadinessCheck(node.startup, () => broker.findOutage());
+  const removeCheck = addReadinessCheck(node.startup, () =>
+    evacuation.hasBegun ? 'mqtt broker: it moves its clients to other nodes' : broker.findOutage(),
+  );
   const unlistenOutages = nodeSinksOf(node).onOutage(() => broker.releasePublishers());
-  const handlers = createHandlers(broker, changed);
+  const handlers = { ...createHandlers(broker, changed), ...createMoveHandlers(node, broker, evacuation) };
   let known = new Map<string, string | undefined>();
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
   const instances = node.rpc.instances$(brokerContract).subscribe(() => {
@@ -43,6 +52,7 @@ export function serveBroker(node: HostNode, broker: Broker): BrokerService {
       earlier.stop();
     },
     stop: () => {
+      evacuationsOf(node).delete(evacuate);
       unlisten();
       removeCheck();
       unlistenOutages();
@@ -63,7 +73,24 @@ async function askForChanges(node: HostNode, other: string, broker: Broker, chan
   }
 }
 
-function createHandlers({ admin }: Broker, changed: ChangedAccounts): ServiceHandlers<typeof brokerContract.methods> {
+type Handlers = ServiceHandlers<typeof brokerContract.methods>;
+type MoveMethod = 'load' | 'move' | 'rebalance';
+
+function createMoveHandlers(node: HostNode, broker: Broker, evacuation: Evacuation): Pick<Handlers, MoveMethod> {
+  let isRebalancing = false;
+  return {
+    load: () => (evacuation.hasBegun || node.state !== 'running' ? { ...broker.load, isLeaving: true } : broker.load),
+    move: (order) => broker.mover.move(order, 'rebalance'),
+    rebalance: async (input, { signal }) => {
+      const request = read(rebalanceInput, input);
+      if (isRebalancing) throw new ClusterError('conflict', 'the clients are being rebalanced already');
+      isRebalancing = true;
+      return new Rebalance(node, request, signal).run().finally(() => (isRebalancing = false));
+    },
+  };
+}
+
+function createHandlers({ admin }: Broker, changed: ChangedAccounts): Omit<Handlers, MoveMethod> {
   return {
     async *clients(input) {
       const [clientId, after] = readListQuery(input);

@@ -14,6 +14,7 @@ import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqt
 import type { Placement } from '../../state/placement/api.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { ClientGate } from './access/client-gate.js';
+import type { BrokerLoad } from './admin-rows.js';
 import { LoginQueue } from './admission/login-queue.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
@@ -28,6 +29,7 @@ import type { BrokerLinks } from './cluster/broker-peers.js';
 import type { DirectTopicsDeps } from './cluster/direct-topics.js';
 import type { OtherNodes } from './cluster/other-nodes.js';
 import { type SessionKeeping, toSessionKeeping } from './cluster/session-keeping.js';
+import { ClientMover } from './moving/client-mover.js';
 import { stopBroker } from './stop-broker.js';
 import { denied } from './access/deny-list.js';
 import type { FindRights, SessionTest } from './cluster/revoked-sessions.js';
@@ -71,6 +73,7 @@ export class Broker implements PacketOwner {
   readonly counters: BrokerCounters;
   readonly admin: BrokerAdmin;
   readonly logins: LoginQueue;
+  readonly mover: ClientMover;
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
@@ -81,6 +84,7 @@ export class Broker implements PacketOwner {
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   readonly #endCheck: () => void;
+  #willCount = 0;
   #stopping: Promise<void> | undefined;
   #clearLate: (() => void) | undefined;
   #endLate: (() => void) | undefined;
@@ -100,6 +104,7 @@ export class Broker implements PacketOwner {
     this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#keeping });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
+    this.mover = new ClientMover(clock, cluster.peers, this.#clients);
     this.#context = this.#createContext(log, reports, users);
     deps.gate.revocations.listen((user, revocation) => cluster.revoked.onRevoked(user, revocation));
     this.#sysTopics = new SysTopics({
@@ -143,6 +148,17 @@ export class Broker implements PacketOwner {
   /** The clients that are connected. */
   get clients(): ReadonlySet<ConnectedClient> {
     return this.#clients;
+  }
+
+  get limits(): ResolvedBrokerLimits {
+    return this.#deps.limits;
+  }
+
+  get load(): BrokerLoad {
+    // Logins slow down well before they fill all places.
+    const loginMs = this.logins.waitMs + this.logins.runMs;
+    const isLeaving = this.#stopping !== undefined;
+    return { clients: this.#clients.size, wills: this.#willCount, loginMs, isLeaving };
   }
 
   /** Ends the clients and wills that are on the deny list now, and the sessions of those that it bans. */
@@ -208,7 +224,7 @@ export class Broker implements PacketOwner {
     this.#endCheck();
     this.#endLate?.();
     this.#parts.sessions.endWaits();
-    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context));
+    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context, this.mover));
   }
 
   async #whenReadyOrLate(): Promise<void> {
@@ -275,8 +291,11 @@ export class Broker implements PacketOwner {
   }
 
   #onClient(kind: 'connected' | 'disconnected', client: ConnectedClient): void {
-    if (kind === 'connected') this.#clients.add(client);
-    else this.#clients.delete(client);
+    if (kind === 'connected') {
+      this.mover.onConnected(client.clientId);
+      this.#clients.add(client);
+      if (client.hasWill) this.#willCount += 1;
+    } else if (this.#clients.delete(client) && client.hasWill) this.#willCount -= 1;
     this.counters.clients = this.#clients.size;
   }
 }

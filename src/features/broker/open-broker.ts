@@ -62,9 +62,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const denials = new SharedDenyList(node, gate.denyList, () => made?.enforceDenyList());
   onStop(await denials.start());
   let isAlone = node.members().length <= 1;
-  const members = node.members$.subscribe(() => {
-    isAlone = node.members().length <= 1;
-  });
+  const members = node.members$.subscribe(() => void (isAlone = node.members().length <= 1));
   onStop(() => members.unsubscribe());
   const users = new UserQuotas(usageOf(node), {
     access: parts.access,
@@ -96,7 +94,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
   onStop(async () => void (await Promise.all(listeners.map(({ stop }) => stop()))));
-  const service = serveBroker(node, broker);
+  const closePorts = async (): Promise<void> => void (await Promise.all(listeners.map(({ closePort }) => closePort())));
+  const service = serveBroker(node, broker, closePorts);
   onStop(() => service.stop());
   onStop(() => broker.stop());
   runningBrokersOf(node).add(broker);
@@ -106,7 +105,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(followLabelChanges(parts, broker));
   onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
   // The ports close first, so that clients and load balancers turn to another node.
-  onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
+  onStop(closePorts);
   await broker.whenReady();
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.behind(must(gates[index], 'a gate for each listener'), listener.mountPoint);

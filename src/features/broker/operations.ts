@@ -1,3 +1,4 @@
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { textToTime, timeFromNow } from '../../core/date-text.js';
 import { ClusterError } from '../../core/errors.js';
@@ -13,8 +14,22 @@ import { contractOf, defineWire, idempotent } from '../../host/operations/wire.j
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import type { ChangedAccount } from './access/changed-accounts.js';
 import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
-import type { DenyReport, ShownClient, ShownRetained } from './admin-rows.js';
-import { clientToLine, clientToLines, denyRuleToLine, retainedToLine } from './commands/client-lines.js';
+import type {
+  BrokerLoad,
+  DenyReport,
+  MoveOrder,
+  RebalanceReport,
+  RebalanceRequest,
+  ShownClient,
+  ShownRetained,
+} from './admin-rows.js';
+import {
+  clientToLine,
+  clientToLines,
+  denyRuleToLine,
+  rebalanceToLines,
+  retainedToLine,
+} from './commands/client-lines.js';
 import {
   clientsOfTenant,
   kickOfTenant,
@@ -35,6 +50,18 @@ const kick = defineWire(mqtt, 'kick', call<string, boolean>());
 const endSession = defineWire(mqtt, 'endSession', call<string, boolean>());
 const retained = defineWire(mqtt, 'retained', stream<ListQuery, ShownRetained>());
 const removeRetained = defineWire(mqtt, 'removeRetained', stream<string, number>());
+const rebalance = {
+  ...defineWire(mqtt, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
+  findAble: findRebalancer,
+};
+/** Time for the last calls of a rebalancing, after its `waitMs`. */
+const reportMs = 10_000;
+
+/** The flags of `client rebalance`. */
+export const rebalanceInput = fields({
+  waitMs: flag('--wait <TIME>', 'time after which it stops', duration({ usual: '5m', most: '1h' })),
+  withWills: flag('--with-wills', 'also move clients that have a will, which is then published', toggle),
+});
 
 const denyList = {
   name: 'scalebus.mqtt-deny',
@@ -98,6 +125,34 @@ export const operations = [
       if (!(await ask(endsSession ? endSession : kick, id))) throw noSessionError(id);
       terminal.note(`client ${id} is disconnected${endsSession ? ', and its session is deleted' : ''}`);
     },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'spread the connected clients evenly over the nodes',
+    input: rebalanceInput,
+    wire: rebalance,
+    http: 'POST /api/clients/rebalance',
+    answer: ({ waitMs, withWills }, { ask }) => ask(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs }),
+    commands: ['client rebalance'],
+  }),
+  defineCommand({
+    usage: 'client rebalance',
+    summary: 'spread the connected clients evenly over the nodes',
+    flags: rebalanceInput,
+    run: async ({ ask, print }, { waitMs, withWills }) => {
+      const report = await ask(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs });
+      print(report, rebalanceToLines(report));
+    },
+  }),
+  defineOperation({
+    summary: 'tell another broker how many clients are connected, and how long logins wait',
+    right: 'members',
+    wire: defineWire(mqtt, 'load', call<undefined, BrokerLoad>()),
+  }),
+  defineOperation({
+    summary: 'disconnect some clients for the broker that rebalances them',
+    right: 'members',
+    wire: defineWire(mqtt, 'move', call<MoveOrder, number>()),
   }),
   defineOperation({
     ...manage,
@@ -218,6 +273,19 @@ export const brokerContract = contractOf(mqtt, operations);
 
 /** The service for the deny list, on each node with a broker. */
 export const denyContract = contractOf(denyList, operations);
+
+/** Always the first broker, so that it can refuse a second run. */
+async function findRebalancer(
+  _input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[]> {
+  const all = await instances();
+  const old = all.find(({ service }) => !('rebalance' in service.methods));
+  const nodes = all.map(({ node }) => node).toSorted();
+  if (old === undefined) return nodes.slice(0, 1);
+  const text = `node ${old.node} runs a release that cannot rebalance clients; upgrade all brokers first`;
+  throw new ClusterError('incompatible', text, { ran: false });
+}
 
 function toQuery(text: string, after: string | undefined): ListQuery {
   return after === undefined ? text : [text, after];

@@ -2,10 +2,11 @@ import { ClusterError } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
 import { after } from '../../core/clock.js';
-import { sleep } from '../../core/time/waiting.js';
+import { endsInTime, sleep } from '../../core/time/waiting.js';
 import { findDrainObstacles, obstaclesToText } from './drain-obstacles.js';
 import { type DrainRequest, operationsContract } from './operations-contract.js';
 import { perNode } from '../../host/host-of.js';
+import { evacuationsOf } from '../../host/node-modules.js';
 
 /** `claims` are the drains of a node that have found no reason to wait. */
 const drainsOf = perNode('drains', () => ({ isDrained: false, claims: new Set<object>() }));
@@ -20,10 +21,11 @@ export function wasDrained(node: HostNode): boolean {
   return drainsOf(node).isDrained;
 }
 
-/** Waits until the cluster can do without this node, and begins to stop it. Rejects with `unavailable`, and the node keeps running. */
+/** Waits until the cluster can do without this node, moves its clients in the rest of the time, and begins to stop it. Rejects with `unavailable`, and the node keeps running. */
 export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: AbortSignal): Promise<void> {
   checkInteger('waitMs', waitMs, 0, 86_400_000);
-  const { logger } = node.parts;
+  const { clock, logger } = node.parts;
+  const untilMs = clock.now() + waitMs;
   const claim = {};
   const own = drainsOf(node).claims;
   try {
@@ -34,6 +36,10 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
   } finally {
     own.delete(claim);
   }
+  const leftMs = untilMs - clock.now();
+  const moving = leftMs > 0 ? [...evacuationsOf(node)].flatMap((evacuate) => evacuate(leftMs) ?? []) : [];
+  // The stop waits for the same work, and reports its failure.
+  if (moving.length > 0) await endsInTime(clock, leftMs, Promise.allSettled(moving));
   logger.info('this node is drained, and stops');
   node.stop().catch((error: unknown) => logger.error('the node stopped with an error', { error }));
 }

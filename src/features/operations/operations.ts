@@ -56,7 +56,7 @@ export const operations = [
     flags: fields({
       waitMs: flag(
         '--wait <TIME>',
-        'time to wait until all data has an in-sync replica on another node',
+        'time to wait until all data has an in-sync replica on another node, and the MQTT clients have moved',
         duration({ usual: '5m', least: 0 }),
       ),
       force: flag('--force', 'do not wait for replicas', toggle),

@@ -144,6 +144,7 @@ describe('the OpenAPI document', function document() {
     await check('devices/unwant', { target: 'site=north' });
     await check('devices/remove', { device });
     for (const path of ['kick', 'end-session']) await check(`clients/${path}`, { clientId: 'r1' });
+    await check('clients/rebalance', {}, /balanced/);
     await check('retained/remove', { filter: '#' });
     await check('clients/deny', { by: 'client', value: 'r1' });
     await check('clients/denied', undefined, /r1/);

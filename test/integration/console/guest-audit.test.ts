@@ -50,6 +50,7 @@ describe('the audit log and the command line', function audit() {
       'client deny c1': 'clients/deny client c1: done',
       'client kick c1': 'clients/kick c1: done',
       'client kick c1 --end-session': 'clients/end-session c1: done',
+      'client rebalance': 'clients/rebalance : done',
       'delete rule/none': 'resources/delete rule/none: not-found',
       'retained rm a/#': 'retained/remove a/#: done',
       'retained rm a/#/b': 'retained/remove a/#/b: invalid-topic',

@@ -52,6 +52,12 @@ export class LoginQueue {
     return now - Math.min(this.#ofFew.oldest?.sinceMs ?? now, this.#ofMany.oldest?.sinceMs ?? now);
   }
 
+  /** For how long the oldest login with a place has run. */
+  get runMs(): number {
+    const [beganMs] = this.#running.values();
+    return beganMs === undefined ? 0 : this.#clock.now() - beganMs;
+  }
+
   /** Enough logins wait to fill all places again, so work that only prepares more of them can wait too. */
   get isCrowded(): boolean {
     return this.waitingCount >= this.#limit.limit;

@@ -2,7 +2,7 @@ import { timeToText } from '../../../core/date-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { bytesToText } from '../../../core/text.js';
 import type { DenyRule } from '../access/deny-list.js';
-import type { ShownClient, ShownReport, ShownRetained } from '../admin-rows.js';
+import type { RebalanceReport, ShownClient, ShownReport, ShownRetained } from '../admin-rows.js';
 import { escapeControls } from '../../../core/log-text.js';
 
 const shownBytesMax = 80;
@@ -52,4 +52,23 @@ export function retainedToLine({
 export function denyRuleToLine({ by, value, untilMs, reason }: DenyRule): string {
   const end = untilMs === undefined ? '' : ` until ${timeToText(untilMs)}`;
   return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
+}
+
+const outcomeTexts: Readonly<Record<RebalanceReport['outcome'], string>> = {
+  balanced: 'balanced',
+  sticky:
+    'not balanced: the clients do not reconnect to the emptier nodes; check their addresses and the load balancer',
+  unmovable: 'not balanced: the remaining clients have a will (see --with-wills), are busy, or were moved already',
+  'not-reconnected': 'stopped: most of the disconnected clients have not reconnected yet',
+  timeout: 'not balanced within --wait; run the command again to continue',
+  interrupted: 'stopped: a broker has joined, left or failed; run the command again',
+};
+
+/** The clients of each node, and why the command has ended. */
+export function rebalanceToLines({ outcome, disconnected, nodes }: RebalanceReport): readonly string[] {
+  return [
+    ...nodes.map(({ node, before, after }) => `${node}  ${before} -> ${after} clients`),
+    `disconnected ${disconnected}`,
+    outcomeTexts[outcome],
+  ];
 }

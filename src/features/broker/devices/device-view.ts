@@ -92,6 +92,7 @@ export class DeviceView implements DeviceClient {
   readonly #findChild: LoginPass['findChild'];
   #hasGotCommand = false;
   #hasEnded = false;
+  #isEndPostponed = false;
 
   constructor(client: ViewedClient, principal: Principal, devices: BrokerDevices, reports: ClientReports) {
     this.clientId = client.clientId;
@@ -158,6 +159,7 @@ export class DeviceView implements DeviceClient {
 
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
+    this.#checkConnected();
     const filters = this.#findFilters(topic);
     const isWanted = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
     if (!isWanted || !this.#mayGet(topic)) {
@@ -184,6 +186,10 @@ export class DeviceView implements DeviceClient {
     if (qos > 0 && filters.some((filter) => filter.qos > 0)) {
       await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(command, write);
     } else if (!write(0)) throw commandTooLarge();
+  }
+
+  #checkConnected(): void {
+    if (this.#isEndPostponed) throw new ClusterError('unavailable', `client ${this.clientId} moves to another node`);
   }
 
   #mayGet(topic: string): boolean {
@@ -338,7 +344,14 @@ export class DeviceView implements DeviceClient {
     this.#filters = undefined;
     this.#window?.end();
     if (will !== undefined) void this.onMessage(will);
-    this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
+    if (!this.#isEndPostponed) this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
+  }
+
+  /** Call it right before the broker ends the connection. The gateway hears of that only when the result is called. */
+  postponeEnd(): (() => void) | undefined {
+    const handlers = this.#handlers;
+    this.#isEndPostponed = handlers !== undefined;
+    return handlers && (() => handlers.onClosed('stopping'));
   }
 
   /** The gateway learns of a client when it first publishes or subscribes. */

@@ -125,7 +125,7 @@ export class SimBrokers {
       { ...shared, connections },
       { listen: { host: name, port: 1883 }, packetBytesMax, insecure: true },
     );
-    const service = serveBroker(node, broker);
+    const service = serveBroker(node, broker, () => server.closePort());
     this.#started.set(name, { broker, placement });
     parts.onStop('mqtt broker', async () => {
       await server.closePort();

@@ -1,0 +1,83 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { MoveOrder } from '../admin-rows.js';
+import type { ConnectedClient } from '../broker-context.js';
+import type { BrokerPeers } from '../cluster/broker-peers.js';
+
+/** Time for a moved client to connect again. ESP-IDF waits 10 s, and most other clients less. */
+export const returnMs = 15_000;
+
+/** Disconnects clients so that they connect to other brokers. */
+export class ClientMover {
+  readonly #clock: Clock;
+  readonly #peers: Pick<BrokerPeers, 'others'>;
+  readonly #clients: ReadonlySet<ConnectedClient>;
+  /** By client id: ends the time for which the devices of a moved client stay online. */
+  readonly #graces = new Map<string, () => void>();
+  #count = 0;
+
+  constructor(clock: Clock, peers: Pick<BrokerPeers, 'others'>, clients: ReadonlySet<ConnectedClient>) {
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#clients = clients;
+  }
+
+  /** Takes the oldest connections, so a client that comes back is the last to move again. Returns how many it found. */
+  move({ count, to, withWills }: MoveOrder, cause: 'stop' | 'rebalance'): number {
+    let moved = 0;
+    for (const client of this.#clients) {
+      if (moved >= count) break;
+      // Nobody would send the QoS 0 messages of a backlog again.
+      if (client.hasBacklog || (client.hasWill && !withWills)) continue;
+      this.#beginGrace(client);
+      if (cause === 'stop') this.closeForStop(client, to);
+      else client.close(codes.useAnotherServer, 'the clients are rebalanced', this.#findReference(client, to));
+      moved += 1;
+    }
+    return moved;
+  }
+
+  closeForStop(client: ConnectedClient, to: readonly string[] = [...this.#peers.others.keys()]): void {
+    const reference = this.#findReference(client, to);
+    if (reference === undefined) client.close(codes.stopping, 'the broker stops');
+    else client.close(codes.useAnotherServer, 'this node stops', reference);
+  }
+
+  /** The earlier connection of this client must let go of its devices. */
+  onConnected(clientId: string): void {
+    this.#graces.get(clientId)?.();
+  }
+
+  stop(): void {
+    for (const end of this.#graces.values()) end();
+  }
+
+  #beginGrace(client: ConnectedClient): void {
+    const { clientId } = client;
+    const release = client.keepDevicesOnline();
+    if (release === undefined) return;
+    const end = (): void => {
+      cancel();
+      this.#graces.delete(clientId);
+      release();
+    };
+    const cancel = this.#clock.setTimer(after(this.#clock.now(), returnMs), end);
+    this.#graces.get(clientId)?.();
+    this.#graces.set(clientId, end);
+  }
+
+  #findReference({ scheme }: ConnectedClient, to: readonly string[]): { serverReference: string } | undefined {
+    const addresses = to.flatMap((node) => findAddresses(this.#peers.others.get(node), scheme));
+    const serverReference = addresses[this.#count % addresses.length];
+    this.#count += 1;
+    return serverReference === undefined ? undefined : { serverReference };
+  }
+}
+
+/** The addresses of one kind of listener. A broker advertises its listeners with spaces between them, and may leave out `mqtt://`. */
+function findAddresses(urls: string | undefined, scheme: string): readonly string[] {
+  return (urls?.split(' ') ?? []).flatMap((url) => {
+    const [address = '', kind = 'mqtt'] = url.split('://').toReversed();
+    return kind === scheme ? [address] : [];
+  });
+}

@@ -1,0 +1,55 @@
+import { sleep } from '../../../core/time/waiting.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { Broker } from '../broker.js';
+import { MovePace } from '../machine/move-pace.js';
+import { moveStepMs, readLoads } from './broker-loads.js';
+
+/** Any cluster admits so many at once. They stay until the broker stops. */
+const fewClients = 200;
+/** Leaves a third of the 30 s that Kubernetes gives a pod by default. */
+const usualMs = 20_000;
+
+/** Moves the clients of a node that is about to stop, while all its parts still serve those that remain. See docs/decisions/0140-moving-clients.md. */
+export class Evacuation {
+  readonly #node: HostNode;
+  readonly #broker: Broker;
+  readonly #closePorts: () => Promise<void>;
+  #untilMs = Infinity;
+  #running: Promise<void> | undefined;
+
+  constructor(node: HostNode, broker: Broker, closePorts: () => Promise<void>) {
+    this.#node = node;
+    this.#broker = broker;
+    this.#closePorts = closePorts;
+  }
+
+  get hasBegun(): boolean {
+    return this.#running !== undefined;
+  }
+
+  /** See `Evacuate`. */
+  run(extraMs: number): Promise<void> | undefined {
+    const { clients, limits } = this.#broker;
+    const untilMs = this.#node.parts.clock.now() + extraMs + (limits.moveClientsMs ?? usualMs);
+    this.#untilMs = Math.min(this.#untilMs, untilMs);
+    if (clients.size > fewClients) this.#running ??= this.#run();
+    return this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { clock, logger } = this.#node.parts;
+    const { clients, mover } = this.#broker;
+    await this.#closePorts();
+    logger.info('the MQTT broker has closed its ports, and disconnects its clients', { clients: clients.size });
+    const pace = new MovePace(clock.now());
+    while (clients.size > fewClients) {
+      const { nodes, pressure } = await readLoads(this.#node);
+      const to = nodes.filter((node) => node !== this.#node.name);
+      const leftMs = this.#untilMs - clock.now();
+      if (to.length === 0 || leftMs <= 0) return;
+      const count = pace.take(clock.now(), pressure, (1000 * clients.size) / (leftMs + moveStepMs));
+      if (mover.move({ count, to, withWills: true }, 'stop') < count) return;
+      await sleep(clock, Math.min(moveStepMs, leftMs));
+    }
+  }
+}

@@ -1,0 +1,135 @@
+import { ClusterError } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { MoveOrder, RebalanceReport, RebalanceRequest } from '../admin-rows.js';
+import { MovePace, type Pressure } from '../machine/move-pace.js';
+import { brokerContract } from '../operations.js';
+import { moveStepMs, readLoads } from './broker-loads.js';
+import { returnMs } from './client-mover.js';
+
+type Outcome = RebalanceReport['outcome'];
+
+interface Share {
+  readonly node: string;
+  readonly before: number;
+  clients: number;
+  /** How many more it may disconnect. It begins as the number that can move, so no client has to move twice. */
+  budget: number;
+}
+
+/** A node may be above the mean by this share, or by `toleratedClients`. */
+const toleratedShare = 0.1;
+const toleratedClients = 5;
+/** For each node. The first round is small, because it finds out whether clients move at all. */
+const firstRoundSize = 50;
+const roundGrowth = 4;
+/** A round is useless if a smaller share of its clients reaches the emptier nodes. */
+const progressMin = 0.05;
+
+/** One run of `client rebalance`. A broker cannot choose where a client reconnects, so it works in rounds, and looks at the result of each. */
+export class Rebalance {
+  readonly #node: HostNode;
+  readonly #withWills: boolean;
+  readonly #signal: AbortSignal;
+  readonly #untilMs: number;
+  readonly #pace: MovePace;
+  #shares: readonly Share[] = [];
+  #disconnected = 0;
+  #isInterrupted = false;
+
+  constructor(node: HostNode, { waitMs, withWills }: RebalanceRequest, signal: AbortSignal) {
+    const now = node.parts.clock.now();
+    this.#node = node;
+    this.#withWills = withWills;
+    this.#signal = signal;
+    this.#untilMs = now + waitMs;
+    this.#pace = new MovePace(now);
+  }
+
+  /** Rejects with `unavailable` unless all brokers answer at first. */
+  async run(): Promise<RebalanceReport> {
+    const { nodes, loads } = await readLoads(this.#node, 5000);
+    this.#shares = nodes.map((node) => {
+      const load = loads.get(node);
+      if (load === undefined) throw new ClusterError('unavailable', `the broker of ${node} does not answer; try again`);
+      const { clients, wills } = load;
+      return { node, before: clients, clients, budget: this.#withWills ? clients : clients - wills };
+    });
+    let outcome: Outcome | undefined = this.#isBalanced ? 'balanced' : undefined;
+    for (let size = firstRoundSize; outcome === undefined; size *= roundGrowth) outcome = await this.#runRound(size);
+    const rows = this.#shares.map(({ node, before, clients }) => ({ node, before, after: clients }));
+    return { outcome, disconnected: this.#disconnected, nodes: rows };
+  }
+
+  get #mean(): number {
+    return countClients(this.#shares) / this.#shares.length;
+  }
+
+  get #isBalanced(): boolean {
+    const mean = this.#mean;
+    return this.#shares.every(({ clients }) => clients - mean <= Math.max(toleratedClients, mean * toleratedShare));
+  }
+
+  #findEarlyEnd(): Outcome | undefined {
+    if (this.#isInterrupted || this.#signal.aborted || this.#node.state !== 'running') return 'interrupted';
+    return this.#node.parts.clock.now() >= this.#untilMs ? 'timeout' : undefined;
+  }
+
+  async #runRound(size: number): Promise<Outcome | undefined> {
+    const mean = this.#mean;
+    const targets = this.#shares.filter(({ clients }) => clients < mean);
+    const to = targets.map(({ node }) => node);
+    const [total, atTargets, earlier] = [countClients(this.#shares), countClients(targets), this.#disconnected];
+    const plan = this.#shares.map((one) => [one, Math.min(size, one.budget, Math.floor(one.clients - mean))] as const);
+    for (const [share, count] of plan) await this.#shed(share, count, to);
+    const count = this.#disconnected - earlier;
+    if (count === 0) return this.#findEarlyEnd() ?? 'unmovable';
+    await this.#awaitReturn(total);
+    if (total - countClients(this.#shares) > count / 2) return this.#findEarlyEnd() ?? 'not-reconnected';
+    if (this.#isBalanced) return 'balanced';
+    return this.#findEarlyEnd() ?? (countClients(targets) - atTargets < count * progressMin ? 'sticky' : undefined);
+  }
+
+  async #shed(share: Share, wanted: number, to: readonly string[]): Promise<void> {
+    for (let left = wanted; left > 0;) {
+      const pressure = await this.#look();
+      if (this.#findEarlyEnd() !== undefined) return;
+      const count = Math.min(left, this.#pace.take(this.#node.parts.clock.now(), pressure));
+      const moved = count === 0 ? 0 : await this.#order(share.node, { count, to, withWills: this.#withWills });
+      this.#disconnected += moved;
+      share.budget -= moved;
+      left = moved < count ? 0 : left - moved;
+    }
+  }
+
+  async #order(node: string, order: MoveOrder): Promise<number> {
+    try {
+      return await this.#node.rpc.client(brokerContract).move(order, { node, timeoutMs: 5000 });
+    } catch (error) {
+      this.#node.parts.logger.warn('the rebalancing of MQTT clients ends, because a broker failed', { node, error });
+      this.#isInterrupted = true;
+      return 0;
+    }
+  }
+
+  async #awaitReturn(total: number): Promise<void> {
+    const { clock } = this.#node.parts;
+    const untilMs = clock.now() + returnMs;
+    let isBack = false;
+    // The numbers of a broker that has not answered are out of date.
+    do isBack = (await this.#look()) !== 'queued' && countClients(this.#shares) >= total;
+    while (!isBack && clock.now() < untilMs && this.#findEarlyEnd() === undefined);
+  }
+
+  async #look(): Promise<Pressure> {
+    await sleep(this.#node.parts.clock, moveStepMs);
+    const { nodes, loads, pressure } = await readLoads(this.#node);
+    for (const share of this.#shares) share.clients = loads.get(share.node)?.clients ?? share.clients;
+    this.#isInterrupted ||= nodes.join() !== this.#shares.map(({ node }) => node).join();
+    return pressure;
+  }
+}
+
+function countClients(shares: readonly Share[]): number {
+  return shares.reduce((sum, { clients }) => sum + clients, 0);
+}

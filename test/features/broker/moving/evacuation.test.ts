@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
+import { drain } from '../../../../src/features/operations/drain.js';
+import { readinessOf } from '../../../../src/host/readiness.js';
+import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { nodes } from '../cluster-fixture.js';
+import { RoamingFleet } from './roaming-fleet.js';
+
+describe('a node that stops with many MQTT clients @slow', function () {
+  this.timeout(180_000);
+
+  it('moves them as fast as the others admit them, and its restart disconnects none of them again', async () => {
+    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, {}, withCopies(nodes))).start(1500);
+    const { brokers } = fleet;
+    fleet.loginMs = 20;
+    const tookMs = await fleet.measure(brokers.cluster.stop('a'));
+    await brokers.start(['a']);
+    await brokers.cluster.pass(10_000);
+    assert.ok(tookMs < 25_000 && fleet.longestAwayMs < 10_000, `took ${tookMs} ms, away ${fleet.longestAwayMs} ms`);
+    assert.equal(brokers.broker('b').counters.connected + brokers.broker('c').counters.connected, 1500);
+  });
+
+  it('takes the time that slow nodes need if it is drained, and is not ready meanwhile', async () => {
+    const fleet = await new RoamingFleet().start(1500);
+    const { cluster } = fleet.brokers;
+    fleet.loginMs = 40;
+    const drained = drain(cluster.node('a'), { waitMs: 300_000 });
+    await cluster.pass(21_000);
+    assert.deepEqual([cluster.node('a').state, readinessOf(cluster.node('a')).isReady], ['running', false]);
+    await fleet.measure(drained.then(() => cluster.stop('a')));
+    await fleet.untilConnected();
+    assert.deepEqual([fleet.timeouts, fleet.longestAwayMs < 10_000], [0, true]);
+  });
+
+  it('keeps to moveClients if the others admit nobody, also after a drain has begun', async () => {
+    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 3000 })).start(1000);
+    const { cluster } = fleet.brokers;
+    fleet.loginMs = 60_000;
+    const drained = drain(cluster.node('a'), { waitMs: 300_000 });
+    await cluster.pass(8000);
+    assert.ok(fleet.brokers.broker('a').clients.size > 300);
+    assert.ok((await fleet.measure(Promise.all([drained, cluster.stop('a')]))) < 6000);
+  });
+
+  it('does not wait if all nodes stop', async () => {
+    const { brokers } = await new RoamingFleet().start(800);
+    const { cluster } = brokers;
+    const stopped = Promise.all(nodes.map((name) => cluster.stop(name)));
+    await cluster.pass(3000);
+    assert.equal(brokers.broker('a').clients.size, 0);
+    await cluster.settle(stopped);
+  });
+});
