@@ -6,6 +6,7 @@ import { textToBytes } from '../../core/text.js';
 import type { ConnectionServer } from './connections.js';
 import type { Counter } from '../metrics/api.js';
 import { keepFileReserve, type PortUsers } from './file-reserve.js';
+import { canReusePort, PortSockets } from './port-sockets.js';
 import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 
 /** Where the errors of a listening server go. */
@@ -32,7 +33,12 @@ export function startListening(
     };
     server.once('error', fail);
     refuseLastFiles(server, isForClients ? 'clients' : 'operators', failures);
-    const listening = (): void => {
+    const sockets = new PortSockets(server);
+    const close = (): Promise<void> => {
+      sockets.close();
+      return closeServer(server);
+    };
+    server.once('listening', () => {
       server.off('error', fail);
       // The connection stays in the system's queue, and the server goes on.
       server.on('error', (error) => {
@@ -40,13 +46,14 @@ export function startListening(
         const address = targetToText(local);
         failures.faults.warn(acceptFailedText, address, { address, reason: findSystemCode(error) });
       });
-      resolve({ local: boundAddress(server, local), close: () => closeServer(server) });
-    };
+      resolve({ local: boundAddress(server, local), close });
+    });
     try {
       // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
       const exclusive = !isForClients || !isSupervised();
-      if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive, backlog }, listening);
-      else server.listen({ host: local.host, port: local.port, exclusive, backlog }, listening);
+      if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive, backlog });
+      else if (isForClients && exclusive && canReusePort()) sockets.listen(local, backlog).catch(fail);
+      else server.listen({ host: local.host, port: local.port, exclusive, backlog });
     } catch (cause) {
       fail(cause);
     }
