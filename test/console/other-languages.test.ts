@@ -77,6 +77,33 @@ describe('the HTTP API, for a program in another language', () => {
     assert.equal(await statusOf('root', 'publish', { topic: null }), 400);
   });
 
+  it('reads null as absent in a union, and keeps a null that the schema accepts', async () => {
+    const text = z.string().optional();
+    const payment = z.union([
+      z.object({ card: z.string(), note: text, end: text }),
+      z.object({ iban: z.string(), note: text, end: text.nullable() }),
+    ]);
+    const input = z.object({
+      id: z.union([z.string(), z.number()]).transform(String).optional(),
+      at: z.string().pipe(z.coerce.date()).optional(),
+      paid: z.union([z.boolean(), z.array(payment)]).optional(),
+    });
+    const till = defineService('till', { version: '1.0.0', methods: { it: call({ input, output: z.unknown() }) } });
+    site.node.rpc.register(till, { it: (given) => given });
+    const unset = { card: null, iban: null, note: null, end: null };
+    const paid = [
+      { ...unset, card: 'a' },
+      { ...unset, iban: 'b' },
+    ];
+    assert.deepEqual(await read('services/till/it', { id: null, at: null }), {});
+    assert.deepEqual(await read('services/till/it', { id: 7, paid }), {
+      id: '7',
+      paid: [{ card: 'a' }, { iban: 'b', end: null }],
+    });
+    assert.equal(await statusOf('root', 'services/till/it', { paid: [unset] }), 400);
+    assert.match(await site.read('root', 'openapi.json'), /"iban"/);
+  });
+
   it('takes points in time as milliseconds', async () => {
     const timeMs = Math.floor(site.node.parts.clock.wallMs()) - 60_000;
     const device = 'boiler/b2';

@@ -11,13 +11,31 @@ export function withOptionalNulls(method: ServedMethod): ServedMethod {
   if (standard === undefined) return method;
   const validate = (value: unknown): Result | Promise<Result> => {
     const retry = (result: Result): Result | Promise<Result> => {
-      const paths = Array.from(result.issues ?? [], toKeys).filter((path) => isNullField(value, path));
+      const paths = Array.from(result.issues ?? []).flatMap((issue) => findNulls(value, issue));
       return paths.length === 0 ? result : standard.validate(withoutFields(value, paths));
     };
     const first = standard.validate(value);
     return isThenable(first) ? first.then(retry) : retry(first);
   };
   return { ...method, input: { '~standard': { version: 1, vendor: standard.vendor, validate } } };
+}
+
+/** The paths of the `null` fields that cause an issue; none if it has another cause. */
+function findNulls(value: unknown, issue: StandardSchemaV1.Issue): (readonly string[])[] {
+  const path = toKeys(issue);
+  if (isNullField(value, path)) return [path];
+  // Zod reports a union as one issue, which lists the issues of each variant.
+  const variants = readField(issue, 'errors');
+  if (!Array.isArray(variants)) return [];
+  const union = path.reduce((part, key) => readField(part, key), value);
+  // If we removed more than the fewest, another variant could match and lose a `null` that it accepts.
+  const [fewest = []] = variants
+    .filter((issues) => Array.isArray(issues))
+    .map((issues: readonly StandardSchemaV1.Issue[]) => issues.map((inner) => findNulls(union, inner)))
+    .filter((causes) => causes.every(({ length }) => length > 0))
+    .map((causes) => causes.flat())
+    .toSorted((one, other) => one.length - other.length);
+  return fewest.map((rest) => path.concat(rest));
 }
 
 function toKeys({ path = [] }: StandardSchemaV1.Issue): readonly string[] {
