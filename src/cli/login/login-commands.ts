@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { duration, fields, having, list } from '../../config/kinds.js';
 import type { TokenInfo } from '../../node/logins/api-tokens.js';
 import { timeToText } from '../../core/date-text.js';
-import { readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { textToBytes } from '../../core/text.js';
 import { defineGroup, defineLocalCommand, defineNodeCommand, type Work } from '../../host/commands/command.js';
 import { anyText, flag, json } from '../../host/operations/inputs.js';
@@ -10,7 +10,7 @@ import type { Entry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
 import { loginPath, readLogin, saveLogin, toConsoleUrl, usualConsole } from './saved-login.js';
 
-type NewToken = TokenInfo & { readonly token: string };
+type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };
 
 const answerMs = 15_000;
 const many = list(anyText);
@@ -54,8 +54,15 @@ export const loginCommands: readonly Entry[] = [
       // A script has no password, and gets a token that ends with its own.
       const isPerson = work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
       const password = isPerson ? await work.terminal.readSecret('Your password') : undefined;
+      if (password === '') {
+        const remedy = 'type it at the prompt, or pipe it to standard input';
+        throw new ClusterError('invalid-options', `token create needs the password of your account: ${remedy}`);
+      }
       const made = await work.askConsole<NewToken>('tokens/create', { ...wish, password });
       work.print(made, made.token);
+      for (const right of made.missingRights ?? []) {
+        work.terminal.note(`warning: --${right} has no effect until ${made.user} has that permission too`);
+      }
       const early = made.parent === undefined ? '' : `, or with token ${made.parent}`;
       work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}${early}; it is not shown again`);
     },

@@ -2,7 +2,8 @@ import { duration, fields, secret, text } from '../../config/kinds.js';
 import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import type { OwnRequest } from '../own-request.js';
-import { tokenRights } from '../../node/logins/stored-token.js';
+import { type Caller, tokenActions } from '../../node/logins/caller.js';
+import { type StoredToken, tokenRights } from '../../node/logins/stored-token.js';
 
 const dayMs = 86_400_000;
 
@@ -26,8 +27,11 @@ export const tokenOperations = [
     right: 'every-login',
     tenants: 'by-view',
     audit: ['label'],
-    answer: async ({ password, ...wish }, { tokens, caller, confirmPassword }: OwnRequest) =>
-      tokens.create(caller, wish, await confirmPassword(password)),
+    answer: async ({ password, ...wish }, { tokens, caller, confirmPassword }: OwnRequest) => {
+      const made = await tokens.create(caller, wish, await confirmPassword(password));
+      const missingRights = listMissingRights(caller, made.rights);
+      return { ...made, ...(missingRights.length > 0 && { missingRights }) };
+    },
     commands: ['token create', 'login'],
   }),
   defineOperation({
@@ -51,3 +55,14 @@ export const tokenOperations = [
     commands: ['token revoke', 'logout'],
   }),
 ];
+
+/** The rights of a token that its maker certainly lacks, such as `call shop`. They are no error, because the maker may get them later. */
+function listMissingRights({ principal, tenant }: Caller, rights: StoredToken['rights']): string[] {
+  return tokenActions.flatMap((action) => {
+    // A pattern may be granted in part, and the names of a tenant are translated first.
+    const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
+    return (rights?.[action] ?? [])
+      .filter((name) => !principal.hasAny(action) || (isLiteral(name) && !principal.allows(action, name)))
+      .map((name) => `${action} ${name}`);
+  });
+}

@@ -180,7 +180,7 @@ function followAccount(access: Access, account: string): () => Principal {
 }
 
 /** The actions of a console. */
-const tokenActions = [
+export const tokenActions = [
   'view',
   'manage',
   'publish',

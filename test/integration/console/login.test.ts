@@ -44,6 +44,20 @@ describe('logins of people and scripts', function suite() {
   });
   after(() => consoles.stop());
 
+  it('says which password and which permissions token create lacks', async () => {
+    const env = { HOME: consoles.folder() };
+    await run(`login ${client.url} --user viewer`, env, [key]);
+    assert.match((await run('token create a', env)).notes, /needs the password of your account.*standard input/);
+    const { code, out, notes } = await run('token create a --call shop --view cluster --view devices --view *', env, [
+      key,
+    ]);
+    assert.equal(code, 0, notes);
+    assert.match(out, /^sbt_\w+$/);
+    assert.deepEqual(notes.match(/--.*(?= has no effect until viewer)/g), ['--view devices', '--call shop']);
+    await run(`token revoke ${out}`, env);
+    await run('logout', env);
+  });
+
   it('runs the commands of the guide', async () => {
     const block = readNamedBlock('docs/guide/cli.md', 'login');
     const [first = '', ...others] = block
