@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
+import { Long } from 'bson';
 import * as fc from 'fast-check';
 import { plainData } from '../../../src/cluster/rpc/plain-data.js';
 import { must } from '../../../src/core/assert.js';
@@ -42,6 +43,11 @@ describe('instances of classes that are not registered', () => {
       ),
     }));
     fc.assert(fc.property(value, (one) => assert.deepEqual(carry(one), JSON.parse(JSON.stringify(one)))));
+  });
+
+  it('arrive as their fields without a toJSON, like a plain object that hides it', () => {
+    assert.deepEqual(carry(Long.fromInt(7)), { low: 7, high: 0, unsigned: false });
+    assert.deepEqual(carry(Object.defineProperty({ id: 1 }, 'toJSON', { value: () => 'hidden' })), { id: 1 });
   });
 
   it('may come from another realm, and return themselves from toJSON', () => {
