@@ -235,6 +235,14 @@ describe('the context in RxJS pipelines', () => {
     assert.equal(kinds.size, ways.length);
   }
 
+  it('lasts for two steps in one callback, with the functions of a destructured node.context', async () => {
+    const { keep, run, current } = two.context;
+    const steps = keep(async (event: Item) => callSlowly(await callSlowly(event)));
+    await publish(two.bus.observe('/in').pipe(rx.concatMap(steps)).subscribe());
+    assert.deepEqual(listUsers(), ['ada', 'ada', 'bob', 'bob', 'eve', 'eve']);
+    assert.equal(run({ meta: { user: 'ada' } }, current)?.meta['user'], 'ada');
+  });
+
   it("gives no call, event, append or job another user's meta, behind any chain of operators", async () => {
     await checkChains({ ...directSteps, ...holdingSteps }, 150, (user, own) => user === own || user === 'nobody');
   });

@@ -51,13 +51,13 @@ export type Kept<Result> = Result extends Observable<infer Item> | AsyncIterable
 /** The contexts of a node. They need its option `context` or `middleware`. */
 export interface Contexts {
   /** `undefined` outside of handlers and of `run`. */
-  current(): RequestContext | undefined;
+  current(this: void): RequestContext | undefined;
   /** Runs `work`, and all that it starts, in a new context. Throws `invalid-options`, and `too-large` for too much `meta`. */
-  run<Result>(options: ContextOptions, work: () => Result): Result;
+  run<Result>(this: void, options: ContextOptions, work: () => Result): Result;
   /**
    * Wraps the callback of an RxJS operator, so that it runs in the context of its event, as in `concatMap(keep((event) => save(event)))`. An
    * Observable or async iterable that it returns is read in that context too. The wrapper throws `invalid-value` for anything but an event
    * of this node's `observe`.
    */
-  keep<Event, Result>(work: (event: Event) => Result): (event: Event) => Kept<Result>;
+  keep<Event, Result>(this: void, work: (event: Event) => Result): (event: Event) => Kept<Result>;
 }

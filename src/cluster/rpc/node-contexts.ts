@@ -37,6 +37,10 @@ export class NodeContexts implements Contexts {
     this.#scope = scope;
     this.#clock = clock;
     this.#middleware = middleware;
+    // Programs destructure `node.context`.
+    this.current = this.current.bind(this);
+    this.run = this.run.bind(this);
+    this.keep = this.keep.bind(this);
   }
 
   current(): RequestContext | undefined {
