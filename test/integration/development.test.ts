@@ -58,6 +58,10 @@ describe('the processes of a developer', function development() {
       program.kill(signal);
       assert.equal(await program.exit(), 0);
       await eventually('it has left', () => kinds.includes('left'));
+
+      const early = code.replace('await node.start()', `queueMicrotask(() => process.emit('${signal}'));\n$&`);
+      const interrupted = programs.run(`${block}-early`, `${early}\nthrow new Error('it has started');`);
+      assert.equal(await interrupted.exit(), 0, 'a signal during startup');
     });
   }
 
