@@ -329,7 +329,8 @@ export class NodeStreams implements Streams {
     checkStreamName('the name of a stream', name);
     await this.#forgetAll(name);
     // `names.map(streams.open)` passes an index.
-    if (options !== undefined && typeof options !== 'number') await this.#waitUntilDefined(name, options);
+    const waitMs =
+      options === undefined || typeof options === 'number' ? 0 : await this.#waitUntilDefined(name, options);
     const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
     if (this.partitions.isBeingRemoved(name)) throw new ClusterError('not-found', `stream ${name} is being removed`);
     // This node may have heard only of the first partitions of a new stream.
@@ -337,10 +338,12 @@ export class NodeStreams implements Streams {
     if (missing.length > 0) await Promise.all(missing.map((one) => this.#waitForPlace(one)));
     if (this.#isKnown(name)) return this.#use(name);
     if (replica !== undefined) throw unservedError(name, replica);
-    throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
+    const waited = waitMs > 0 ? ` within the wait of ${waitMs} ms` : '';
+    throw new ClusterError('not-found', `no node defined a stream ${name}${waited}; streams are listed by list()`);
   }
 
-  async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<void> {
+  /** Returns the limit of the wait, in milliseconds. */
+  async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<number> {
     checkOptionNames(options, openNames, 'streams.open');
     const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
     checkNumber('waitMs', waitMs, 0, waitMaxMs);
@@ -357,6 +360,7 @@ export class NodeStreams implements Streams {
     );
     const aborted = findAborted();
     if (aborted !== undefined && !isDefined()) throw ClusterError.from(aborted.reason, 'cancelled');
+    return waitMs;
   }
 
   async list(): Promise<readonly StreamInfo[]> {

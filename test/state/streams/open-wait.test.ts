@@ -25,7 +25,10 @@ describe('streams.open with wait', () => {
 
   it('rejects with not-found when the time is over', async () => {
     const startMs = sim.simulator.now();
-    await assert.rejects(sim.settle(streams.open('orders', { waitMs: 20_000 })), { code: 'not-found' });
+    await assert.rejects(sim.settle(streams.open('orders', { waitMs: 20_000 })), {
+      code: 'not-found',
+      message: /orders within the wait of 20000 ms/,
+    });
     assert.equal(Math.round((sim.simulator.now() - startMs) / 1000), 20);
   });
 
