@@ -115,7 +115,7 @@ export const others: readonly Other[] = [
   {
     name: 'fleet',
     summary:
-      'real nodes update 10,000 MQTT devices, and take the reports of 100,000 while one node is killed and wiped',
+      'real nodes update 10,000 MQTT devices, face their reconnect storms, and take the reports of 100,000 while one node is killed and wiped',
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/fleet/main.ts', args),

@@ -79,7 +79,7 @@ export const suites: readonly Suite[] = [
   program('devices', [4]),
   program('files', [1]),
   program('rollouts', [1]),
-  program('fleet', [14]),
+  program('fleet', [19]),
   program('device-directory', [2], 'bench/devices/directory.ts'),
   program('wanted-state', [3], 'bench/devices/wanted.ts'),
   {

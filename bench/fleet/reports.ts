@@ -1,10 +1,10 @@
 /** A large fleet on real sockets reports to nodes with three replicas, a rule, a stream and a history. One node is killed and wiped. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Agent, Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';
-import { readCpuUs, readMemoryMiB } from '../plant/costs.js';
+import { readCpuUs, readFilesMax, readMemoryMiB } from '../plant/costs.js';
 import type { Load } from '../plant/fleet.js';
 import { type Nodes, startNodes } from '../plant/nodes.js';
 import type { Sent } from '../plant/reports.js';
@@ -17,7 +17,7 @@ const count = Number(words.find((word) => !word.startsWith('--')) ?? 100_000);
 /** Each device reports once in a round. */
 const roundSeconds = process.argv.includes('--smoke') ? 6 : 90;
 const rate = count / roundSeconds;
-const filesMax = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
+const filesMax = readFilesMax();
 /** A node refuses clients that would take its last 1,024 files, or its last quarter, and its data and peers need some more. */
 const socketsMax = filesMax - Math.min(2000, filesMax / 3);
 const shardCount = Math.ceil(count / socketsMax);

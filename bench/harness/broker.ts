@@ -37,11 +37,10 @@ export function programVersion(program: string): string {
 /** `program` starts a server and waits for its port; `own` asks the adapter. */
 export const roles: Roles = {
   program: async ({ program, args, port }: BrokerOptions): Promise<Actor> => {
-    const child = spawn(toPath(program), args, { env: serverEnv(), stdio: 'ignore' });
+    const child = spawnServer(program, args);
     let failure: Error | undefined;
     child.once('error', (cause) => (failure = cause));
     child.once('exit', (code) => (failure ??= new Error(`${program} ended: ${String(code)}`)));
-    guard(child);
     await until(`${program} to listen`, async () => {
       if (failure !== undefined) throw failure;
       return answers(port);
@@ -72,6 +71,17 @@ export const roles: Roles = {
   },
 };
 
+/** Starts a server that ends with this process. `output` is an open file for its log. */
+export function spawnServer(
+  program: string,
+  args: readonly string[],
+  output: number | 'ignore' = 'ignore',
+): ChildProcess {
+  const child = spawn(toPath(program), args, { env: serverEnv(), stdio: ['ignore', output, output] });
+  guard(child);
+  return child;
+}
+
 /**
  * Stops a server when this process ends, even after SIGKILL. A shell reads from a pipe that only this process holds.
  * The pipe closes with the process.
@@ -94,7 +104,8 @@ function serverEnv(): NodeJS.ProcessEnv {
   return { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/usr/local/sbin` };
 }
 
-function answers(port: number): Promise<boolean> {
+/** Says whether a port of this machine accepts a connection. */
+export function answers(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: '127.0.0.1' }, () => {
       socket.destroy();

@@ -141,6 +141,11 @@ export function readOpenFiles(pids: readonly number[]): number {
   return sum(pids, (pid) => readdirSync(`/proc/${pid}/fd`).length);
 }
 
+/** The limit of open files of this process, which its children inherit. */
+export function readFilesMax(): number {
+  return readNumber('/proc/self/limits', /^Max open files +(\d+)/m);
+}
+
 function readNumber(path: string, pattern: RegExp): number {
   return Number(pattern.exec(readFileSync(path, 'utf8'))?.[1]);
 }

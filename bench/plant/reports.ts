@@ -4,8 +4,8 @@
 export const temperatureMax = 80;
 const hotEvery = 50;
 
-/** The product, the rule and the stream, as YAML. */
-export const plant: string = `
+/** The product and the rule, as YAML. */
+export const productAndRule: string = `
 kind: product
 name: boiler
 properties:
@@ -18,7 +18,10 @@ name: hot
 from: /device/boiler/{device}/message/property/report
 each: device
 alarm: { raise: value.properties.temperature > ${temperatureMax} }
----
+`;
+
+/** The same with the stream. */
+export const plant: string = `${productAndRule}---
 kind: stream
 name: reports
 topics: [/device/*/*/message/property/report]
