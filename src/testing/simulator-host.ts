@@ -30,6 +30,8 @@ export interface SimHostOptions {
    * @defaultValue 256 (Linux, 208 KiB)
    */
   readonly datagramQueueMax?: number;
+  /** @internal Arrivals that one turn takes. The default suits datagrams; Node.js reads all connections in each turn. */
+  readonly arrivalsPerTurn?: number;
   /** @internal Gets the clock of each new process, and returns the one that the process uses. */
   readonly onProcess?: (clock: Clock) => Clock;
   /** @internal Called before each event of a process. */
@@ -54,6 +56,7 @@ export class SimHost {
   readonly #random: Random;
   readonly #eventCostMs: number;
   readonly #datagramQueueMax: number;
+  readonly #arrivalsPerTurn: number;
   readonly #time: TimeView;
   readonly #hooks: Pick<SimHostOptions, 'onProcess' | 'onEvent'>;
   readonly #timers = new Fifo();
@@ -80,6 +83,7 @@ export class SimHost {
     this.#random = simulator.random.fork(`host ${name}`);
     this.#eventCostMs = options.eventCostMs ?? 0;
     this.#datagramQueueMax = options.datagramQueueMax ?? 256;
+    this.#arrivalsPerTurn = options.arrivalsPerTurn ?? arrivalsPerTurn;
     this.#wallClockOffsetMs = options.wallClockOffsetMs ?? 0;
     this.#time = new TimeView(options.clockOriginMs ?? 0, 1 + (options.clockSkewPpm ?? 0) / 1e6);
     this.#clock = this.#newClock();
@@ -312,7 +316,7 @@ export class SimHost {
 
   #enterArrivals(): void {
     this.#phase = 'arrivals';
-    this.#phaseLeft = arrivalsPerTurn;
+    this.#phaseLeft = this.#arrivalsPerTurn;
   }
 
   #enterTurnEnds(): void {
