@@ -33,6 +33,10 @@ export interface RaftDeps {
 
 /** Messages that wait for the disk. At the limit the oldest one is dropped, as the network may do too. */
 const heldMax = 256;
+/** An election gets this many times the sync of the own vote on top: for that sync, for that of another voter, and for two messages between such nodes. */
+const syncsPerElection = 4;
+/** For this many election times a pre-candidate goes before its equals. After that it may be one that reaches no majority. */
+const precedenceElections = 3;
 
 /**
  * One voter of a Raft group (Ongaro and Ousterhout, 2014), with pre-votes, a leader that steps down without a majority, reads that a majority
@@ -56,6 +60,9 @@ export class RaftMachine {
   #electionAt: MonotonicMs;
   #snapshot: RaftSnapshot | undefined;
   #unsavedVotes = 0;
+  /** When this voter last voted, until that vote is stored. */
+  #votedAt: MonotonicMs | undefined;
+  #preCandidateSince = 0;
   /** Messages that wait until the vote is stored. */
   #held: (readonly [to: string, message: RaftMessage])[] = [];
   #votes = new Set<string>();
@@ -206,10 +213,18 @@ export class RaftMachine {
   voteSaved(now: MonotonicMs): void {
     this.#unsavedVotes -= 1;
     if (this.#unsavedVotes > 0) return;
+    this.#extendElection(now);
     const held = this.#held;
     this.#held = [];
     for (const [to, message] of held) this.#deps.effects.send(to, message);
     if (this.#role === 'candidate' && this.#vote === this.self) this.#count(this.self, now);
+  }
+
+  /** On busy nodes a sync takes several turns of the event loop, and the next election would end one that is about to succeed. */
+  #extendElection(now: MonotonicMs): void {
+    const syncMs = Math.min(now - (this.#votedAt ?? now), this.#deps.rules.electionMs);
+    this.#votedAt = undefined;
+    if (this.#leader === undefined) this.#electionAt = after(this.#electionAt, syncsPerElection * syncMs);
   }
 
   /** The oldest write, or snapshot, that was given to the driver is stored. */
@@ -266,21 +281,32 @@ export class RaftMachine {
     const { isPreVote, isTransfer } = request;
     // A voter that was partitioned must not end a leadership that works.
     if (this.#hearsLeader(now) && !isTransfer && request.term > this.#term) return;
-    const isAsGood = this.#isAsGood(request);
-    if (isPreVote) {
-      const isGranted = request.term > this.#term && isAsGood;
-      const term = isGranted ? request.term : this.#term;
-      this.#send(from, { kind: 'vote-answer', term, isPreVote, isGranted });
-      return;
-    }
+    if (isPreVote) return this.#onPreVote(from, request, now);
     if (request.term > this.#term) this.#follow(request.term, undefined, now);
     const isFree = this.#vote === from || (this.#vote === '' && this.#leader === undefined);
-    const isGranted = request.term === this.#term && isFree && isAsGood;
+    const isGranted = request.term === this.#term && isFree && this.#isAsGood(request);
     if (isGranted) {
-      if (this.#vote !== from) this.#setVote(this.#term, from);
+      if (this.#vote !== from) this.#voteFor(from, this.#term, now);
       this.#electionAt = this.#drawElection(now);
     }
     this.#send(from, { kind: 'vote-answer', term: this.#term, isPreVote, isGranted });
+  }
+
+  #onPreVote(from: string, request: VoteRequest, now: MonotonicMs): void {
+    // The earlier request of this voter may have come while the others still heard the leader.
+    if (this.#goesBefore(from, request, now)) {
+      return this.#requestVotes({ term: request.term, isPreVote: true, isTransfer: false });
+    }
+    const isGranted = request.term > this.#term && this.#isAsGood(request);
+    const term = isGranted ? request.term : this.#term;
+    this.#send(from, { kind: 'vote-answer', term, isPreVote: true, isGranted });
+  }
+
+  /** Two pre-candidates with equal logs would grant each other and split the vote. Random timeouts prevent that only while messages are fast. */
+  #goesBefore(from: string, { term, lastTerm, lastIndex }: VoteRequest, now: MonotonicMs): boolean {
+    const isEqual = term === this.#term + 1 && lastTerm === this.#log.lastTerm && lastIndex === this.#log.last;
+    const isEarly = now - this.#preCandidateSince < precedenceElections * this.#deps.rules.electionMs;
+    return this.#role === 'pre-candidate' && isEqual && isEarly && this.self < from;
   }
 
   #hearsLeader(now: MonotonicMs): boolean {
@@ -311,7 +337,9 @@ export class RaftMachine {
   #askVoters(now: MonotonicMs): void {
     // A pre-vote disturbs nobody, so it may come again soon. A voter that just heard the old leader refuses the first one.
     this.#electionAt = this.#drawElection(now, 4);
-    if (!this.#mayLead()) return;
+    // Nobody can have answered a vote that is not stored yet.
+    if (!this.#mayLead() || this.#votedAt !== undefined) return;
+    if (this.#role !== 'pre-candidate') this.#preCandidateSince = now;
     this.#change('pre-candidate', undefined);
     this.#votes = new Set();
     this.#requestVotes({ term: this.#term + 1, isPreVote: true, isTransfer: false });
@@ -320,7 +348,7 @@ export class RaftMachine {
 
   #campaign(now: MonotonicMs, isTransfer: boolean): void {
     this.#votes = new Set();
-    this.#setVote(this.#term + 1, this.self);
+    this.#voteFor(this.self, this.#term + 1, now);
     this.#electionAt = this.#drawElection(now, 2);
     this.#change('candidate', undefined);
     this.#requestVotes({ term: this.#term, isPreVote: false, isTransfer });
@@ -424,6 +452,11 @@ export class RaftMachine {
       send: (message) => this.#send(leader, message),
       install: (snapshot) => this.#install(snapshot),
     };
+  }
+
+  #voteFor(candidate: string, term: number, now: MonotonicMs): void {
+    this.#votedAt = now;
+    this.#setVote(term, candidate);
   }
 
   /** Term and vote are stored together, and nothing is sent before they are. */
