@@ -8,6 +8,7 @@ import type { Clock, MonotonicMs } from '../../core/clock.js';
 export class TurnClock {
   readonly #clock: Clock;
   #at: MonotonicMs;
+  #runAt = 0;
   #left = 0;
   #readings = 0;
   #isForgetDue = false;
@@ -33,6 +34,11 @@ export class TurnClock {
     return this.#at;
   }
 
+  /** The time from the first reading of this run of promise callbacks to the last one. */
+  get runMs(): number {
+    return this.#at - this.#runAt;
+  }
+
   /** The number of the current reading, or 0 when the next `now` makes a new one. */
   get reading(): number {
     return this.#left === 0 ? 0 : this.#readings;
@@ -56,6 +62,7 @@ export class TurnClock {
     this.#readings += 1;
     if (!this.#isForgetDue) {
       this.#isForgetDue = true;
+      this.#runAt = now;
       void settled.then(this.#forget);
     }
     return this.#at;

@@ -25,6 +25,7 @@ import type { ErrorOrigin } from '../../../core/error-body.js';
 import { writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
 import { AccountSink } from './account-sink.js';
+import { HandlerQueue } from './handler-queue.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundRoute, RouteCache } from './route-cache.js';
@@ -71,6 +72,7 @@ export class RpcServer {
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
   readonly #longInputs: LongInputs;
+  readonly #handlers: HandlerQueue;
   /** One account leaves capacity for the calls of the cluster. */
   readonly #accountCallsMax: number;
   #refusing = false;
@@ -81,6 +83,7 @@ export class RpcServer {
     this.#limits = limits;
     this.#accountCallsMax = Math.ceil(limits.servedMax / 2);
     this.#longInputs = new LongInputs(deps.shared.clock);
+    this.#handlers = new HandlerQueue(deps.shared);
     this.#foreignCodecs = deps.foreignCodecs.map(toForeignCodec);
   }
 
@@ -236,7 +239,8 @@ export class RpcServer {
     const port = new StreamPort(stream, codec, this.#deps.origin);
     const call = new ServedCall(this.#deps.shared, method, request, port);
     port.call = call;
-    call.start(input);
+    if (method.kind === 'call') this.#handlers.start(call, input);
+    else call.start(input);
     return port;
   }
 

@@ -202,6 +202,27 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     else createEmptyContext().runInAsyncScope(ServedCall.#startCall, undefined, this, input);
   }
 
+  /** Keeps the input until `proceed`. Meanwhile the call counts as active, and can end like any other. */
+  wait(input: unknown): void {
+    this.#given = input;
+    // No handler would run on after its end.
+    this.isHandled = true;
+    this.#outlive();
+  }
+
+  /** Starts a call that has waited. In an overload each one is about to expire when its turn comes, and all answers would be too late. */
+  proceed(): void {
+    if (this.#ended) return;
+    if (this.remainingMs() < this.#head.remainingMs * remainingShareMin) {
+      return this.refuse(
+        new ClusterError('overloaded', `${this.service}.${this.method} has waited too long for CPU time`),
+      );
+    }
+    this.#shared.active.delete(this);
+    this.isHandled = false;
+    this.start(this.#given);
+  }
+
   /** Spares each call a closure. */
   static readonly #startCall = (call: ServedCall, input: unknown): void => call.#start(input);
 
@@ -580,5 +601,8 @@ function isPending(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
   return value instanceof Promise || isThenable(value) || isObservable(value);
 }
+
+/** The part of its timeout that a waiting call needs for its handler and its answer. */
+const remainingShareMin = 0.1;
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
