@@ -9,6 +9,8 @@ const writingMsMax = 15;
 /** How long the packets of one read may make messages for others. */
 const makingMsMax = 25;
 const messagesPerLook = 256;
+/** A report makes no message, but its decoder and its rules take time. */
+const packetsPerLook = 8;
 /** After this many bytes of messages, senders wait until those are written. */
 const madeBytesMax = 16 * 1024 * 1024;
 /** Programs and other nodes do not wait, and no limit for slow clients counts what waits here. Beyond this it is written in one step. */
@@ -35,6 +37,8 @@ export class WriteTimeSlice {
   #repeatedBytes = 0;
   #chunks = new WeakSet<Uint8Array>();
   #messagesToLook = messagesPerLook;
+  #packetsToLook = packetsPerLook;
+  #backlogMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,7 +79,9 @@ export class WriteTimeSlice {
 
   /** Says whether a sender must wait after a packet. It has been reading since `begunAt`. */
   mustWait(begunAt: MonotonicMs): boolean {
-    if (this.#messagesToLook <= 0) {
+    this.#packetsToLook -= 1;
+    if (this.#messagesToLook <= 0 || this.#packetsToLook === 0) {
+      this.#packetsToLook = packetsPerLook;
       this.#messagesToLook = messagesPerLook;
       if (this.#clock.now() - begunAt >= makingMsMax) {
         // This turn is long enough without the writing.
@@ -84,6 +90,23 @@ export class WriteTimeSlice {
       }
     }
     return this.#isBehind;
+  }
+
+  /** Counts the time for packets that had waited. One stored batch lets all of its senders go on in the same turn, and no read limits that. */
+  countBacklog(durationMs: number): void {
+    this.#backlogMs += durationMs;
+    if (this.#backlogMs < makingMsMax) return;
+    this.#backlogMs = 0;
+    this.#holdSenders();
+  }
+
+  /** Handles a message that had waited outside its connection, now or when senders may go on. Settles like `work`, which MUST NOT throw. */
+  runBacklog<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
+    if (this.#isBehind) return new Promise((resolve) => this.readLater(() => resolve(this.runBacklog(work))));
+    const begunAt = this.#clock.now();
+    const result = work();
+    this.countBacklog(this.#clock.now() - begunAt);
+    return result;
   }
 
   /** Calls `read` when senders may go on, in the order of these calls. Only while `isBehind`. */

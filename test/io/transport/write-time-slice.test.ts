@@ -82,6 +82,26 @@ describe('the time slice for writing to clients', () => {
     assert.deepEqual(answers, [false, true]);
   });
 
+  it('holds a sender whose packets take long without making messages', () => {
+    const clock = new SpentClock();
+    const timeSlice = new WriteTimeSlice(clock);
+    const begunAt = clock.now();
+    const answers = Array.from({ length: 20 }, () => {
+      clock.spend(2);
+      return timeSlice.mustWait(begunAt);
+    });
+    assert.equal(answers.indexOf(true), 15);
+  });
+
+  it('holds senders whose backlogs have taken 25 ms together', () => {
+    const timeSlice = new WriteTimeSlice(new SpentClock());
+    const answers = [12, 12, 1].map((ms) => {
+      timeSlice.countBacklog(ms);
+      return timeSlice.isBehind;
+    });
+    assert.deepEqual(answers, [false, false, true]);
+  });
+
   it('writes all in one step when more than 64 MiB wait', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);

@@ -155,9 +155,12 @@ export class MqttChannel implements ConnectionHandlers {
   /** Continues after `onFrame` has returned `wait`. */
   proceed(): void {
     if (this.closed || !this.#isOwnerWaiting) return;
+    const { hasBacklog } = this;
     this.#isOwnerWaiting = false;
+    if (hasBacklog && this.#timeSlice.isBehind) return this.#beginRest();
     this.#readingAt = this.#deps.clock.now();
     this.#settle(this.#framer.proceed(this.#take));
+    if (hasBacklog) this.#timeSlice.countBacklog(this.#deps.clock.now() - this.#readingAt);
   }
 
   /** Sends a packet, or its next part. The caller MUST NOT change the bytes later. */

@@ -1,6 +1,7 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { cloneData, findDataFault } from '../../../core/data.js';
 import { errorText } from '../../../core/errors.js';
+import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 import type {
   Decoded,
   DecodedItem,
@@ -155,7 +156,7 @@ export class DeviceInbox {
       // In an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
     };
-    const read = turn.then(() => this.#inTurn(take));
+    const read = turn.then(() => findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#inTurn(take)));
     return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
   }
 
