@@ -50,6 +50,8 @@ export interface BrokerDeps {
   readonly limits: ResolvedBrokerLimits;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
+  /** That of its listeners. */
+  readonly connectTimeoutMs?: number;
   readonly counters: BrokerCounters;
   /** Times the acknowledgements of messages. */
   readonly acknowledgements?: Latency | undefined;
@@ -94,7 +96,7 @@ export class Broker implements PacketOwner {
     this.counters = deps.counters;
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
-    this.logins = new LoginQueue(clock);
+    this.logins = new LoginQueue(clock, deps.connectTimeoutMs);
     this.#endCheck = deps.concerns.addCheck(() => this.logins.findConcerns());
     this.#keeping = toSessionKeeping(limits, deps.copies);
     const users =

@@ -77,6 +77,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     random: random.fork('broker'),
     logger,
     limits: settings.options,
+    connectTimeoutMs: settings.options.connectTimeoutMs,
     packetBytesMax,
     counters,
     acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),

@@ -1,5 +1,8 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 
+/** The first packets of a client cost several times as much as its CONNECT, so with less time the admitted clients would fall behind. */
+const reservedMsMin = 12;
+
 /**
  * Limits the time that reading takes in one turn of the event loop, for all connections that share it. Without it, megabytes from many
  * busy peers are read in one turn, and timers, probes and answers wait for all of them. After the limit, connections take turns: at least
@@ -23,7 +26,7 @@ export class ReadTimeSlice {
 
   /** A second time slice, see `Connection.reserveReadTime`. */
   get reserved(): ReadTimeSlice {
-    this.#reserved ??= new ReadTimeSlice(this.#clock, this.#sliceMs);
+    this.#reserved ??= new ReadTimeSlice(this.#clock, Math.max(this.#sliceMs, reservedMsMin));
     return this.#reserved;
   }
 

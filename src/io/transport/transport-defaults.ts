@@ -18,6 +18,6 @@ export const pausedBytesMax: number = 64 * 1024;
 
 /**
  * Devices are many and send small messages, so their buffers are small. The time for reading in a turn is short, because each turn also
- * accepts only one new connection.
+ * accepts only one new connection on each listening socket.
  */
-export const deviceReading = { receiveBytesMax: 16_384, readingMsMax: 2 } as const;
+export const deviceReading = { receiveBytesMax: 16_384, readingMsMax: 4 } as const;

@@ -23,6 +23,7 @@ const forgetMs = 10_000;
 /** Admission control: begins only as many logins as the cluster finishes in time. See docs/decisions/0130-admission-control.md. */
 export class LoginQueue {
   readonly #clock: Clock;
+  readonly #timeoutMs: number;
   readonly #alarm: Alarm;
   /** When each began, the oldest first. */
   readonly #running = new Map<PendingLogin, number>();
@@ -35,9 +36,12 @@ export class LoginQueue {
   /** The start of the newest login that has succeeded in time. */
   #quickMs = -Infinity;
   #probedMs = -Infinity;
+  #lastDurationMs = 0;
   #isTurnOfFew = false;
 
-  constructor(clock: Clock) {
+  /** The owner closes a connection that is not admitted within `timeoutMs`. */
+  constructor(clock: Clock, timeoutMs = Infinity) {
+    this.#timeoutMs = timeoutMs;
     this.#clock = clock;
     this.#alarm = new Alarm(clock, () => this.#proceed());
   }
@@ -86,6 +90,7 @@ export class LoginQueue {
     this.#running.delete(login);
     const now = this.#clock.now();
     if (isAdmitted && now < beganMs + this.#limit.overdueMs) this.#quickMs = Math.max(this.#quickMs, beganMs);
+    if (isAdmitted) this.#lastDurationMs = now - beganMs;
     if (this.waitingCount === 0) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);
     this.#plan();
@@ -121,6 +126,14 @@ export class LoginQueue {
     this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
   }
 
+  /** A login that would time out before its end never begins. Its work would be lost, and would delay the others. */
+  #skipHopeless(now: number): void {
+    const waitMsMax = Math.max(this.#timeoutMs - this.#lastDurationMs, this.#timeoutMs / 2);
+    for (const queue of [this.#ofFew, this.#ofMany]) {
+      while (queue.oldest !== undefined && now - queue.oldest.sinceMs > waitMsMax) this.cancel(queue.oldest.item);
+    }
+  }
+
   #proceed(): void {
     if (this.waitingCount === 0) return;
     const now = this.#clock.now();
@@ -133,6 +146,7 @@ export class LoginQueue {
       }
       this.#running.delete(login);
     }
+    this.#skipHopeless(now);
     for (let count = 0; count < beginsPerTurn && this.#running.size < this.#limit.limit; count += 1) {
       this.#isTurnOfFew = this.#ofMany.size === 0 || (this.#ofFew.size > 0 && !this.#isTurnOfFew);
       const login = (this.#isTurnOfFew ? this.#ofFew : this.#ofMany).take(now);

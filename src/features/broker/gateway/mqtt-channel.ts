@@ -131,6 +131,8 @@ export class MqttChannel implements ConnectionHandlers {
   handOver(owner: ChannelOwner, packetBytesMax: number): void {
     this.#stranger?.leave();
     this.#stranger = undefined;
+    // An admitted client does not wait behind a fleet that connects.
+    this.#deps.connection.reserveReadTime?.();
     this.#owner = owner;
     this.#framer.bytesMax = packetBytesMax;
     const isInformed = this.version === 5 || owner.onLarge === undefined;

@@ -164,7 +164,9 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   #onTimeout(): void {
     if (this.#state !== 'connecting') return;
     reportConnectTimeout(this.#deps);
-    this.#deps.channel.destroy();
+    // MQTT.js tries again after an orderly close, but its `connectAsync` gives up after a reset.
+    if (this.#handlers === undefined) this.#deps.channel.destroy();
+    else this.#deps.channel.end();
   }
 }
 

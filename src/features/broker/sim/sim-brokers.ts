@@ -110,6 +110,7 @@ export class SimBrokers {
       placement,
       links: parts.links(),
       limits,
+      connectTimeoutMs: 10_000,
       packetBytesMax,
       counters,
       acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
