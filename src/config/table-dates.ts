@@ -17,6 +17,8 @@ const dateForms = [
   /^(?<month>[a-z]{3,9})\.? (?<day>\d\d?),? (?<year>\d{4})/i,
 ];
 const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
+/** `YYYY-MM-DD` above dates such as `10/12/26` shows only that a spreadsheet has rewritten them. */
+const titleForms: Partial<Record<DateOrder, RegExp>> = { dmy: /\bdd?[-/.]mm?[-/.]yy/i, mdy: /\bmm?[-/.]dd?[-/.]yy/i };
 const clockForm =
   /^(\d\d?)(:\d\d(?::\d\d(?:[.,]\d{1,9})?)?)\s?(?:([ap])\.?m\.?)?\s?((?:[a-z]{1,4})?(?:[+-][\d:]{1,5})?)$/i;
 /** With two digits for the year, `ymd` takes the days of `dmy` for years, and so spreads the dates at least this far. */
@@ -42,17 +44,21 @@ export class DateColumn {
   /** The orders that fit all dates so far, with their first and last year. */
   readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
   readonly #given: DateOrder | undefined;
+  /** The order that the title names, until a date contradicts it. */
+  #titled: DateOrder | undefined;
   #example: string | undefined;
   /** As `ymd`, all dates begin or end a month. Such readings do span many years. */
   #isMonthly = true;
 
-  constructor(given?: DateOrder) {
+  constructor(given?: DateOrder, title = '') {
+    this.#titled = orders.find((order) => titleForms[order]?.test(title) === true);
     this.#given = given;
   }
 
   /** The orders that the column can have. None if its dates contradict each other. */
   get orders(): readonly DateOrder[] {
     if (this.#given !== undefined) return [this.#given];
+    if (this.#titled !== undefined && this.#example !== undefined) return [this.#titled];
     const fitting = [...this.#fitting.keys()];
     const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
     // A long span rules out only the rare order: 31/12/14 to 31/12/25 are hardly twelve days of 2031.
@@ -70,6 +76,7 @@ export class DateColumn {
     const valid = orders.filter((order) => meanings[order] !== undefined);
     if (valid.length === 0) return;
     if (findOnly(meanings, valid) === undefined) this.#example ??= text;
+    this.#titled = valid.find((order) => order === this.#titled);
     this.#isMonthly &&= isMonthBoundary(meanings.ymd);
     const possible = hasDots(text) && valid.includes('dmy') ? ['dmy'] : valid;
     for (const [order, years] of this.#fitting) {

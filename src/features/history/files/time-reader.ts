@@ -56,9 +56,10 @@ export class TimeReader {
     this.#options = options;
     this.#place = columns.findIndex(({ role }) => role === 'time');
     this.#clockPlace = columns.findIndex(({ role }) => role === 'time of day');
-    this.#isMs = /ms$/i.test(columns[this.#place]?.title ?? '');
+    const title = columns[this.#place]?.title ?? '';
+    this.#isMs = /ms$/i.test(title);
     this.#hasEpoch = this.#isMs;
-    this.#dates = new DateColumn(countsDays ? undefined : format);
+    this.#dates = new DateColumn(countsDays ? undefined : format, title);
     this.#epochDay = countsDays ? epochDays[format] : undefined;
     this.#zone = chooseZone(named, findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]));
   }

@@ -572,6 +572,18 @@ describe('an export of another system', () => {
       fuzzRuns(20),
     ));
 
+  it('gets the order of day and month from the title, unless a flag or a date says otherwise', async () => {
+    for (const [text, options] of [
+      ['Time(DD/MM/YYYY H:mm:ss),t\n10/12/2026 9:00:00,2'],
+      ['Date (mm.dd.yy),t\n12.10.26 9:00,2'],
+      ['Time(DD/MM/YYYY),t\n12/10/2026 9:00,2', { dateFormat: 'mdy' }],
+      ['Time(DD/MM/YYYY),t\n12/10/2026 9:00,2\n12/13/2026 9:00,2'],
+    ] satisfies [string, FileOptions?][]) {
+      const [first] = await fromCsv(text, { ...local, ...options });
+      assert.deepEqual(first, { ...point({ t: 2 }), timeMs: Date.parse('2026-12-10T08:00Z') }, text);
+    }
+  });
+
   it('does not take the days of one month for years', async () => {
     assert.deepEqual(await timesOf(['14/01/26 09:00', '31/01/26 09:00']), [timeMs - 17 * 86_400_000, timeMs]);
   });
