@@ -8,6 +8,7 @@ import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';
 import type { FileOptions } from './file-options.js';
 import { findClockCell, midnight } from './time-columns.js';
+import { toAbbreviatedTime } from './zone-abbreviations.js';
 
 /** The time of a row. */
 export interface RowTime {
@@ -99,12 +100,19 @@ export class TimeReader {
       return { timesMs: [epochToMs(text, this.#isMs)] };
     }
     const dated = text.replace(/^\d{5,}(?:[.,]\d+)?(?= |$)/, (number) => this.#numberToDate(number));
-    const written = findWrittenTime(this.#dates.findIso(dated, orderRemedy) ?? '');
+    return this.#readIso(this.#dates.findIso(dated, orderRemedy) ?? '', text);
+  }
+
+  #readIso(iso: string, text: string): RowTime {
+    const [plain = '', abbreviation] = iso.split(/([a-z]{3,4})$/i);
+    const written = findWrittenTime(plain);
     if (written === undefined) {
       throw invalid(`write the time as 2026-01-31T08:00:00Z, not as ${describeGiven(text)}`);
     }
     const { clockMs, offsetMs } = written;
     if (offsetMs !== undefined) return { timesMs: [clockMs - offsetMs] };
+    if (abbreviation !== undefined)
+      return { timesMs: [toAbbreviatedTime(clockMs, abbreviation, this.#zone?.offsetAt)] };
     if (this.#zone === undefined) {
       throw invalid(`${text} names no time zone: give --zone, such as UTC or Europe/Berlin`);
     }

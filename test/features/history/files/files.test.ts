@@ -615,6 +615,20 @@ describe('an export of another system', () => {
     ]);
   });
 
+  it('reads the abbreviation of a zone if --zone confirms it', async () => {
+    assert.deepEqual(await timesOf(['2026-01-31 09:00:00 CET', '2026-10-25 02:30 CET', '2026-10-25 02:30 CEST']), [
+      timeMs,
+      Date.parse('2026-10-25T01:30Z'),
+      Date.parse('2026-10-25T00:30Z'),
+    ]);
+    assert.deepEqual(await timesOf(['31-Jan-26 3:00:00 AM EST'], { zone: 'America/New_York' }), [timeMs]);
+    assert.deepEqual(await timesOf(['2026-01-31 16:00 CST'], { zone: 'Asia/Shanghai' }), [timeMs]);
+    for (const time of ['2026-01-31 09:00 EST', '2026-07-31 09:00 CET', '2026-01-31 09:00 XYZ']) {
+      assert.match(String(await timesOf([time])), /^2: .*--zone/);
+    }
+    assert.match(String(await timesOf(['2026-01-31 09:00 CET'], { zone: undefined })), /^2: .*--zone/);
+  });
+
   it('says what it has understood, and which rows it skips', async () => {
     const file = await openCsv('Datum;t\n;kWh\n31.01.2026 09:00;1.200,5\nTotal;1.200,5', local);
     assert.deepEqual(file.notes, readNamedBlock('docs/guide/history.md', 'understood').trim().split('\n').slice(1));
