@@ -104,6 +104,9 @@ class RowOrder {
 
   *describe(): Generator<string> {
     if (this.#first !== undefined) yield `times: ${this.#reader.times.describe(this.#first.cells)}`;
+    if (this.#reader.times.lacksHourZero) {
+      yield 'warning: hour 1 is read as 01:00; if it means 00:00 to 01:00, subtract 1 from the hours in the file';
+    }
     if (this.#repeats === 0) return;
     yield `warning: at least ${this.#repeats} rows have the device and time of an earlier one, such as line ${this.#repeatLine}; the later value counts, unless you tell them apart with --rename TITLE=device or TITLE=property`;
   }

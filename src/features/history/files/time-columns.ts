@@ -42,6 +42,11 @@ export function findClockCell(cell: string): string | undefined {
   return findClock(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
 }
 
+/** Says whether a cell is a whole number from 0 to 24. */
+export function isHour(cell: string): boolean {
+  return /^(?:[01]?\d|2[0-4])$/.test(cell);
+}
+
 /** Says whether a cell can count seconds or days. */
 export function isTimeCount(cell: string): boolean {
   return /^(?:\d{5}|\d{8,19})(?:[.,]\d+)?$/.test(cell);
@@ -53,9 +58,8 @@ export function findTimeColumns(head: TableHead, named: readonly string[] = []):
   const clocks = findFilledWith(head, (cell) => findClockCell(cell) !== undefined);
   const dates = findFilledWith(head, isDateCell).filter((at) => !clocks.includes(at));
   const chosen = named.map((name) => findNamed(titles, name));
-  const [first, second] = chosen.toSorted(
-    (one, other) => Number(clocks.includes(one)) - Number(clocks.includes(other)),
-  );
+  const ofDay = new Set([...clocks, ...findFilledWith(head, isHour)]);
+  const [first, second] = chosen.toSorted((one, other) => Number(ofDay.has(one)) - Number(ofDay.has(other)));
   const time =
     first !== undefined && !clocks.includes(first) ? first : chooseOne(titles, findCandidates(head, dates, clocks));
   const isOwn = isTimeTitle(titles[time] ?? '');

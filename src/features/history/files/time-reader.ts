@@ -7,7 +7,7 @@ import { findDateMs, findWrittenTime, openZone } from '../query/time-text.js';
 import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';
 import type { FileOptions } from './file-options.js';
-import { findClockCell, midnight } from './time-columns.js';
+import { findClockCell, isHour, midnight } from './time-columns.js';
 import { toAbbreviatedTime } from './zone-abbreviations.js';
 
 /** The time of a row. */
@@ -48,6 +48,10 @@ export class TimeReader {
   /** Whether a count cannot be a date without separators, so that no other one is. */
   #hasEpoch: boolean;
   #hasYearFirst = false;
+  /** The whole hours in a time of day that the user has named. */
+  readonly #hours = new Set<number>();
+  /** Beside `48` or `130`, the number `15` is a period or a minute. */
+  #hasOtherClock = false;
 
   /** Throws `invalid-options` for an unknown zone. */
   constructor(columns: readonly FileColumn[], options: FileOptions) {
@@ -67,7 +71,16 @@ export class TimeReader {
 
   /** True if rows have changed the meaning of other rows. */
   get dependsOnFile(): boolean {
-    return this.#options.dateFormat === undefined && this.#dates.example !== undefined;
+    return this.#hours.size > 0 || (this.#options.dateFormat === undefined && this.#dates.example !== undefined);
+  }
+
+  /** True if the hour 1 could also mean the first hour of the day. */
+  get lacksHourZero(): boolean {
+    return this.#hasHours && !this.#hours.has(0);
+  }
+
+  get #hasHours(): boolean {
+    return this.#hours.size > 0 && !this.#hasOtherClock;
   }
 
   learn(cells: readonly unknown[]): void {
@@ -75,6 +88,10 @@ export class TimeReader {
     if (epochCount.test(text)) this.#hasEpoch ||= !compactDate.test(text);
     else if (/^\d{4}\D/.test(text)) this.#hasYearFirst = true;
     else this.#dates.learn(text);
+    if (this.#options.timeColumn?.length !== 2) return;
+    const clock = cellToText(cells[this.#clockPlace]).trim();
+    if (isHour(clock)) this.#hours.add(Number(clock));
+    else this.#hasOtherClock ||= /\d/.test(clock);
   }
 
   /** Throws `invalid-value` if the order of day and month is open. Among times that need no order, such a date is only a bad row. */
@@ -87,7 +104,7 @@ export class TimeReader {
     const date = cellToText(cells[this.#place]).trim();
     if (this.#clockPlace < 0 || date === '') return date;
     const clock = cellToText(cells[this.#clockPlace]).trim();
-    return `${date.replace(midnight, '')} ${findClockCell(clock) ?? clock}`;
+    return `${date.replace(midnight, '')} ${findClockCell(this.#hasHours ? `${clock}:00` : clock) ?? clock}`;
   }
 
   /** Throws `invalid-value`. */

@@ -588,6 +588,24 @@ describe('an export of another system', () => {
     assert.deepEqual(await timesOf(['14/01/26 09:00', '31/01/26 09:00']), [timeMs - 17 * 86_400_000, timeMs]);
   });
 
+  it('reads whole hours in a named column, but no numbers of periods', async () => {
+    const text = 'Date,Hour,t\n2026-01-31,9,2\n2026-01-31,';
+    for (const timeColumn of [
+      ['Date', 'Hour'],
+      ['Hour', 'Date'],
+    ]) {
+      const options = { ...local, timeColumn };
+      const file = await openCsv(`${text}24,3`, options);
+      assert.deepEqual(await readRows(file), [
+        point({ t: 2 }),
+        { ...point({ t: 3 }), timeMs: Date.parse('2026-01-31T23:00Z') },
+      ]);
+      assert.match(file.notes.join(), /hour 1 is read as 01:00/);
+      assert.doesNotMatch((await openCsv(`${text}0,3`, options)).notes.join(), /warning/);
+      assert.match(String(await fromCsv(`${text}48,3`, options)), /^2: write the time.*3: write the time/);
+    }
+  });
+
   it('does not multiply a column by 1,000 for one stray separator', async () => {
     for (const cells of [
       ['1.250', '2.375', '1,5'],
