@@ -36,6 +36,15 @@ const entityTitles: ReadonlyMap<string, string> = new Map([
   ['state', 'value'],
 ]);
 
+/** These columns describe the query that made an export of InfluxDB. */
+const influxTitles: ReadonlySet<string> = new Set(['result', 'table', '_start', '_stop', '_measurement']);
+
+/** Says whether this is the header of a query result of InfluxDB, also a pivoted one. */
+export function isInfluxHeader(titles: readonly string[]): boolean {
+  const has = (title: string): boolean => titles.includes(title);
+  return has('_time') && ((has('_field') && has('_value')) || (has('result') && has('table')));
+}
+
 /** Says whether a column with this title would be no property. */
 export function isKeyTitle(title: string): boolean {
   return toKey(title) === 'property' || isTimeTitle(title) || findRole(title, false) !== 'reading';
@@ -53,11 +62,19 @@ export function findColumns(
   const head = { ...given, titles: renameTitles(given.titles, rename) };
   const { time, clock, ends } = findTimeColumns(head, timeColumn);
   const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
-  const titles = hasEntities ? head.titles.map((title) => entityTitles.get(title) ?? title) : head.titles;
+  const isInflux = isInfluxHeader(given.titles);
+  const hasFields = isInflux && !head.titles.some((title) => toKey(title) === 'property');
+  const titles = head.titles.map((title) => {
+    if (hasFields && title === '_field') return 'property';
+    return hasEntities ? (entityTitles.get(title) ?? title) : title;
+  });
   const isLong = titles.some((title) => toKey(title) === 'property');
   const roleAt = (at: number): Role => {
     if (at === time || at === clock) return at === time ? 'time' : 'time of day';
-    return ends.includes(at) ? 'skipped' : findRole(titles[at] ?? '', isLong);
+    const title = titles[at] ?? '';
+    const role = findRole(title, isLong);
+    // In InfluxDB, `type` is a tag like any other.
+    return ends.includes(at) || (isInflux && (influxTitles.has(title) || role === 'type')) ? 'skipped' : role;
   };
   const columns = head.titles.map((cell, at) => ({ title: toTitle(cell), role: roleAt(at) }));
   const seen = new Map<string, string>();

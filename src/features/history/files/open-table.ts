@@ -9,7 +9,7 @@ import { isTimeTitle } from './time-columns.js';
 /** A file is surveyed, perhaps more than once, and then read for the last time. */
 export type Pass = 'survey' | 'last';
 
-/** A row, or why the rest of the file is lost. */
+/** A row, or why it cannot be read. */
 export type TableItem = TableRow | { readonly line: number; readonly fault: string };
 
 /** The cells of a file in any format. */

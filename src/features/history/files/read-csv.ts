@@ -1,7 +1,7 @@
 import { Parser } from 'csv-parse';
 import { checkCells, createTableDecoder, isFillerRow } from '../../../config/table-text.js';
 import { readField } from '../../../core/errors.js';
-import { findColumns, invalid } from './file-columns.js';
+import { findColumns, invalid, isInfluxHeader } from './file-columns.js';
 import { countLineEnds, findHeader, type Header, headLines, toSettings } from './find-header.js';
 import { openTable, type Pass, type TableItem } from './open-table.js';
 import type { FileOptions } from './file-options.js';
@@ -16,6 +16,11 @@ export interface CsvSource {
   readonly surveyLength?: number;
   /** See `NumberHints.exact`. */
   readonly exact?: ReadonlySet<string>;
+}
+
+interface CsvRow {
+  readonly line: number;
+  readonly cells: readonly string[];
 }
 
 const headLengthMax = 1_000_000;
@@ -59,9 +64,12 @@ async function* readRows(
   const { delimiter, titles } = header;
   const rows: TableItem[] = [];
   let [line, length] = [header.lines + 1, 0];
+  const toItem = isInfluxHeader(titles)
+    ? createInfluxFilter(titles)
+    : (row: CsvRow) => (isFillerRow(row.cells, titles) ? undefined : row);
   const onRecord = (record: readonly string[]): undefined => {
-    const cells = record.map(toCell);
-    if (!isFillerRow(cells, titles)) rows.push({ line, cells });
+    const item = toItem({ line, cells: record.map(toCell) });
+    if (item !== undefined) rows.push(item);
     line += 1 + countLineEnds(record.join(','));
   };
   const parser = new Parser({ ...toSettings(delimiter), max_record_size: rowLengthMax, on_record: onRecord });
@@ -77,6 +85,20 @@ async function* readRows(
   parser.end();
   const isBroken = readField(await ending, 'code') !== undefined;
   yield isBroken ? [...rows, { line, fault: 'a quote is not closed, so the rest of the file was not read' }] : rows;
+}
+
+/** InfluxDB writes annotations and a header again wherever the type of the values or the set of tags changes. */
+function createInfluxFilter(titles: readonly string[]): (row: CsvRow) => TableItem | undefined {
+  let fits = true;
+  return (row) => {
+    const { line, cells } = row;
+    if (isInfluxHeader(cells)) {
+      fits = cells.join() === titles.join();
+      return undefined;
+    }
+    if (isFillerRow(cells, titles) || /^#(?:group|datatype|default)$/.test(cells[0] ?? '')) return undefined;
+    return fits ? row : { line, fault: 'this table has other columns than the first one: put it in its own file' };
+  };
 }
 
 /** Behind an apostrophe every character counts. Spreadsheets write ="007" to keep the zeros. */

@@ -524,6 +524,21 @@ describe('an export of another system', () => {
     });
   }
 
+  it('reads the tables of InfluxDB', async () => {
+    const head = '#group,false,false,true,false,false,true,true\n,result,table,_start,_time,_value,_field,type\n';
+    const row = `,,0,2026-01-01T00:00:00Z,${timeToText(timeMs)}`;
+    const text = `${head}${row},2,t,a\n\n${head}${row},eco,mode,b\n`;
+    assert.deepEqual(await fromCsv(text, local), [point({ t: 2 }), point({ mode: 'eco' })]);
+    assert.deepEqual(await fromCsv(text, { ...local, rename: { type: 'property' } }), [
+      point({ a: 2 }),
+      point({ b: 'eco' }),
+    ]);
+    assert.deepEqual(await fromCsv(`,result,table,_start,_time,t\n${row},2`, local), [point({ t: 2 })]);
+    await assert.rejects(openCsv(`${text}${row},3,t,b`, local), /would overwrite.*type/);
+    const other = `${text}${head.replace('_field,type', 'type,_field')}${row},3,a,u`;
+    assert.match(String((await fromCsv(other, local))[2]), /^10: this table has other columns/);
+  });
+
   it('names the flag for what it does not decide, before it gives a row', async () => {
     for (const [text, flag] of [
       ['sent,stored,t\n2026-01-31,2026-02-01,1', /--time-column with one of sent, stored$/],
