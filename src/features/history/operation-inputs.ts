@@ -111,6 +111,11 @@ export const importInputs = {
     'read a column as device, property, value or another property; can be repeated',
     pairsOf('column'),
   ),
+  unit: flag(
+    '--unit <PROPERTY=UNIT>',
+    'read cells such as 950 W and 1.2 kW as numbers in this unit; can be repeated',
+    pairsOf('property'),
+  ),
   dateFormat: flag(
     '--date-format <FORMAT>',
     'the order dmy, mdy or ymd, or days1900 or days1904 for the serial numbers of a spreadsheet',

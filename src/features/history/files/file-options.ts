@@ -14,8 +14,16 @@ export interface FileOptions {
   readonly timeColumn?: readonly string[] | undefined;
   /** The new titles of columns, by their old ones. */
   readonly rename?: Readonly<Record<string, string>> | undefined;
+  /** The unit of each property whose cells have one. */
+  readonly unit?: Readonly<Record<string, string>> | undefined;
   readonly dateFormat?: DateOrder | 'days1900' | 'days1904' | undefined;
   readonly repeatedHour?: RepeatedHour | undefined;
   /** Hears how far the file is surveyed. */
   readonly onSurvey?: (line: number) => void;
+}
+
+/** A flag such as `--rename 'CO2 (ppm)=co2'`, quoted so that it can be pasted into a shell. */
+export function pairToFlag(flag: 'rename' | 'unit', name: string, value: string): string {
+  const pair = `${name}=${value}`.replaceAll("'", String.raw`'\''`);
+  return `--${flag} '${pair}'`;
 }

@@ -2,7 +2,9 @@ import { isDateCell } from '../../../config/table-dates.js';
 import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { HistoryValue } from '../api.js';
+import { convertUnit, splitUnit } from './cell-units.js';
 import { invalid } from './file-columns.js';
+import { type FileOptions, pairToFlag } from './file-options.js';
 import { unprotectText } from './spreadsheet-text.js';
 
 /** What spreadsheets, databases and data frames write where a value is missing. */
@@ -30,6 +32,8 @@ interface Tally {
   hasWhole: boolean;
   /** The first number such as `1.250` or `1,250`. */
   grouped?: string;
+  /** That of the first text, if it is such as `950 W`. */
+  unit?: string | undefined;
 }
 
 /** Reads the values that a file has as strings. Give it each cell with `learn` first. `type` is empty unless the row names one. */
@@ -37,8 +41,10 @@ export class ValueReader {
   readonly #numbers: TableNumbers;
   readonly #hints: NumberHints;
   readonly #tallies = new Map<string, Tally>();
+  readonly #units: ReadonlyMap<string, string>;
 
-  constructor(hints: NumberHints) {
+  constructor(hints: NumberHints, units: FileOptions['unit'] = {}) {
+    this.#units = new Map(Object.entries(units));
     this.#hints = hints;
     this.#numbers = new TableNumbers(hints);
   }
@@ -46,11 +52,18 @@ export class ValueReader {
   learn(path: string, cell: string, type: string): void {
     if ((type !== '' && type !== 'number') || cell.startsWith("'")) return;
     if (isMissing(cell) || noState.test(cell) || code.test(cell) || findBoolean(cell) !== undefined) return;
+    this.#count(path, this.#units.has(path) ? splitUnit(cell)[0] : cell);
+  }
+
+  #count(path: string, cell: string): void {
     const tally: Tally = this.#tallies.get(path) ?? { numbers: 0, texts: 0, hasWhole: false };
     if (this.#tallies.size < propertiesMax) this.#tallies.set(path, tally);
     const text = withoutSymbol(cell);
     if (this.#numbers.learn(path, text)) tally.numbers += 1;
-    else tally.texts += Number(!isBadNumber(cell));
+    else if (!isBadNumber(cell)) {
+      if (tally.texts === 0) tally.unit = splitUnit(cell)[1];
+      tally.texts += 1;
+    }
     tally.hasWhole ||= /^[+-]?\d{1,3}$/.test(text);
     if (/^[+-]?[1-9]\d{0,2}[.,]\d{3}$/.test(text)) tally.grouped ??= text;
   }
@@ -61,8 +74,9 @@ export class ValueReader {
     if (type === '' && cell.startsWith("'")) return unprotectText(cell);
     const text = unprotectText(cell).trim();
     if (isMissing(text)) return undefined;
-    if (type === '') return findBoolean(text) ?? this.#readUntyped(path, text);
-    return type === 'number' ? Number(this.#findNumber(path, text) ?? this.#refuse(text)) : readTyped(text, type);
+    if (type === '') return findBoolean(text) ?? this.#findInUnit(path, text) ?? this.#readUntyped(path, text);
+    if (type !== 'number') return readTyped(text, type);
+    return this.#findInUnit(path, text) ?? Number(this.#findNumber(path, text) ?? this.#refuse(text));
   }
 
   /** Says how the values are read, where a person could expect something else. */
@@ -74,6 +88,21 @@ export class ValueReader {
     if (texts.length > 0) {
       yield `stored as text: ${texts.slice(0, namedMax).join(', ')}${texts.length > namedMax ? ', …' : ''}`;
     }
+    const flags = tallies.flatMap(([path, { unit }]) => (unit === undefined ? [] : pairToFlag('unit', path, unit)));
+    if (flags.length > 0) yield `to store values with units as numbers, give ${flags.slice(0, namedMax).join(' ')}`;
+    for (const path of this.#units.keys()) {
+      if (!this.#tallies.has(path)) yield `warning: --unit has found no cells of a property ${path} to convert`;
+    }
+  }
+
+  #findInUnit(path: string, text: string): number | undefined {
+    const wanted = this.#units.get(path);
+    if (wanted === undefined) return undefined;
+    const [number, unit] = splitUnit(text);
+    if (unit === undefined) return undefined;
+    const value = convertUnit(Number(this.#findNumber(path, number) ?? this.#refuse(text)), unit, wanted);
+    if (value === undefined) throw invalid(`--unit cannot convert ${describeGiven(text)} to ${wanted}`);
+    return value;
   }
 
   #describeGrouped(path: string, text: string): readonly string[] {

@@ -57,7 +57,10 @@ export class RowReader {
   constructor({ columns, format, delimiter, exact }: TableLayout, options: FileOptions) {
     const point = options.decimalPoint === true ? '.' : undefined;
     this.times = new TimeReader(columns, options);
-    this.values = new ValueReader({ delimiter, exact, given: options.decimalComma === true ? ',' : point });
+    this.values = new ValueReader(
+      { delimiter, exact, given: options.decimalComma === true ? ',' : point },
+      options.unit,
+    );
     this.#columns = columns;
     this.#options = options;
     this.#isCsv = format === 'csv';

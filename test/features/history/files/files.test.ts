@@ -570,6 +570,31 @@ describe('an export of another system', () => {
       fuzzRuns(20),
     ));
 
+  it('names --unit for values with units, and converts only their prefixes', async () => {
+    const text = `time,t,p\n${timeMs},21.5 °C,950 W\n${timeMs},-3°C,1.005 kW\n${timeMs},70 °F,1 W`;
+    const file = await openCsv(text, { ...local, unit: { q: 'W' } });
+    assert.match(file.notes.join(), /give --unit 't=°C' --unit 'p=W',warning: .* property q/);
+    assert.deepEqual((await readRows(file))[0], point({ t: '21.5 °C', p: '950 W' }));
+    assert.deepEqual(await fromCsv(text, { ...local, unit: { t: '°C', p: 'W' } }), [
+      point({ t: 21.5, p: 950 }),
+      point({ t: -3, p: 1005 }),
+      "4: t: --unit cannot convert '70 °F' to °C",
+    ]);
+  });
+
+  it('gives the same number in each spelling of its unit', () =>
+    fc.assert(
+      fc.asyncProperty(fc.integer(), async (p) => {
+        const cells = [`${p}`, `${p}e0`, `${p}W`, `${p / 1000} kW`, `${p * 1000} mW`];
+        const text = `time,p\n${cells.map((cell) => `${timeMs},${cell}\n`).join('')}`;
+        assert.deepEqual(
+          await fromCsv(text, { ...local, unit: { p: 'W' } }),
+          cells.map(() => point({ p })),
+        );
+      }),
+      fuzzRuns(20),
+    ));
+
   it('gets the decimal separator from its last row', () =>
     fc.assert(
       fc.asyncProperty(
