@@ -101,7 +101,8 @@ describe('the progress of readings', () => {
   it('in an import begins with what the flags have made of the file', async () => {
     const { terminal, guest, run } = makeCommandLine();
     let said = '';
-    guest.invoke = async () => {
+    guest.invoke = async (_service, method) => {
+      if (method === 'products') return [];
       said = terminal.notes.join('\n');
       return { points: 2, faults: [] };
     };
@@ -112,10 +113,35 @@ describe('the progress of readings', () => {
     assert.match(said, /is 2026-01-02T09:00:00.000Z, month first.*\n.*:3: p\/A is another device than p\/a/);
   });
 
+  it('in an import names the flags for declared properties, and goes on without the products', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    const properties = { co2: { unit: 'ppm' }, t: { title: 'Inside', unit: 'Cel' }, on: {} };
+    let products = (): unknown => [
+      { name: 'room', properties },
+      { name: 'hall', properties },
+    ];
+    guest.invoke = async (_service, method) => (method === 'products' ? products() : { points: 2, faults: [] });
+    const file = join(folder, 'titles.csv');
+    writeFileSync(file, 'time,CO2 (ppm),Inside [°F],on,x\n1769846400,1,2,3,4 W\n1769846401,1,2,3,4 W');
+    const advise = async (...flags: string[]): Promise<unknown> => {
+      const { length } = terminal.notes;
+      assert.equal(await run('readings', 'import', file, '--device', 'room/a', ...flags), 0, terminal.notes.join());
+      return terminal.notes
+        .slice(length)
+        .join('\n')
+        .match(/in °C|--.*|not compared/g);
+    };
+    assert.deepEqual(await advise(), ["--unit 'x=W'", "--rename 'CO2 (ppm)=co2'", 'in °C', "--rename 'Inside [°F]=t'"]);
+    assert.equal(await advise('--unit', 'x=W', '--rename', 'CO2 (ppm)=co2', '--rename', 'Inside [°F]=t'), null);
+    products = () => assert.fail('no answer');
+    assert.deepEqual(await advise('--unit', 'x=W'), ['not compared']);
+  });
+
   it('in an import has the stored readings and the share of the file @slow', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const stored: number[] = [];
-    guest.invoke = async (_service, _method, input) => {
+    guest.invoke = async (_service, method, input) => {
+      if (method === 'products') return [];
       const points = readField(input, 'points');
       assert.ok(Array.isArray(points));
       stored.push((stored.at(-1) ?? 0) + points.length);

@@ -3,9 +3,12 @@ import { basename } from 'node:path';
 import { Spellings } from '../../../config/spellings.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { GuestWork, Work } from '../../../host/commands/command.js';
+import { listProducts } from '../../devices/api/list-products.js';
+import type { ProductModel } from '../../devices/api/product.js';
 import type { HistoryPoint } from '../api.js';
 import type { FileOptions } from '../files/file-options.js';
+import { describeSimilarProperties } from '../files/similar-properties.js';
 import { checkPoint, weighPoint } from '../query/check-point.js';
 import type { WriteRequest, WriteResult } from '../wires.js';
 import { type OpenedFile, openReadingsFile } from './open-readings-file.js';
@@ -28,7 +31,7 @@ const shownFaultsMax = 100;
 
 /** Imports the good rows of a file, and names the bad ones. Rejects if there was a bad one. */
 export async function importReadings(
-  work: Work,
+  work: GuestWork,
   path: string,
   flags: ImportFlags,
   write: (request: WriteRequest) => Promise<WriteResult>,
@@ -43,7 +46,8 @@ export async function importReadings(
   const progress = createProgress(work.terminal);
   const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
-    await run.read(await openReadingsFile(handle, { ...flags, onSurvey }));
+    const file = await openReadingsFile(handle, { ...flags, onSurvey });
+    await run.read(file, file.columns.some(({ role }) => role === 'reading') ? await askProducts(work) : []);
   } catch (error) {
     const { readings } = run.counts;
     if (!dryRun && readings > 0) work.terminal.note(`${readings} readings are stored; a second import doubles nothing`);
@@ -58,6 +62,14 @@ export async function importReadings(
   if (bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
+/** They serve only for warnings, so the import goes on without them. */
+function askProducts(work: GuestWork): Promise<readonly ProductModel[]> {
+  return listProducts(work).catch((error: unknown) => {
+    work.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
+    return [];
+  });
+}
+
 /** One run through a file. Batches go one after the other, so that of two rows with the same reading the later one counts. */
 class Import {
   readonly counts = { readings: 0, empty: 0, bad: 0 };
@@ -65,6 +77,8 @@ class Import {
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
   readonly #spellings = new Spellings();
+  /** The warnings for each product, until its first row. */
+  readonly #warnings = new Map<string, readonly string[]>();
   #batch: { readonly line: number; readonly point: HistoryPoint }[] = [];
   #faults: Fault[] = [];
   #weight = 0;
@@ -75,7 +89,7 @@ class Import {
     this.#write = write;
   }
 
-  async read(file: OpenedFile): Promise<void> {
+  async read(file: OpenedFile, products: readonly ProductModel[]): Promise<void> {
     const { terminal } = this.#work;
     const meanings = file.columns.flatMap(({ title, role }) => {
       if (role === 'unused') return [];
@@ -83,6 +97,7 @@ class Import {
     });
     terminal.note(escapeControls(`columns: ${meanings.join(', ')}`));
     for (const note of file.notes) terminal.note(escapeControls(note));
+    this.#compare(file, products);
     const progress = createProgress(terminal);
     for await (const rows of file.rows) {
       for (const row of rows) {
@@ -100,6 +115,10 @@ class Import {
     await this.#send();
   }
 
+  #compare({ columns }: OpenedFile, products: readonly ProductModel[]): void {
+    for (const product of products) this.#warnings.set(product.name, describeSimilarProperties(columns, product));
+  }
+
   #note(line: number, text: string): void {
     this.#work.terminal.note(escapeControls(`${this.#path}:${line}: ${text}`));
   }
@@ -107,6 +126,9 @@ class Import {
   #add(line: number, given: HistoryPoint): void {
     try {
       const point = checkPoint(given);
+      const product = point.device.slice(0, point.device.indexOf('/'));
+      for (const warning of this.#warnings.get(product) ?? []) this.#work.terminal.note(escapeControls(warning));
+      this.#warnings.delete(product);
       this.#checkSpelling(line, point);
       this.#batch.push({ line, point });
       this.#weight += weighPoint(point);

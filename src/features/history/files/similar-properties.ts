@@ -1,0 +1,25 @@
+import type { ProductModel } from '../../devices/api/product.js';
+import { unitToText } from '../../devices/api/unit-text.js';
+import type { FileColumn } from './file-columns.js';
+import { pairToFlag } from './file-options.js';
+import { toKey } from './time-columns.js';
+
+/** Warns of each column such as `CO2 (ppm)` that resembles the name or title of a declared property which the file lacks. */
+export function describeSimilarProperties(columns: readonly FileColumn[], product: ProductModel): readonly string[] {
+  const { properties = {} } = product;
+  const titles = new Set(columns.filter(({ role }) => role === 'reading').map(({ title }) => title));
+  const lacking = new Map(
+    Object.entries(properties)
+      .filter(([name]) => !titles.has(name))
+      .flatMap(([name, { title = name }]) => [[toKey(title), name] as const, [toKey(name), name] as const]),
+  );
+  return [...titles].flatMap((title) => {
+    const [label = '', unit] = title.split(/[([]([^()[\]]+)[)\]]$/);
+    const name = lacking.get(toKey(title)) ?? lacking.get(toKey(label));
+    if (name === undefined || Object.hasOwn(properties, title)) return [];
+    const declared = unitToText(properties[name]?.unit ?? unit ?? '');
+    const check =
+      unit === undefined || unitToText(unit) === declared ? '' : `make sure that its values are in ${declared}, and `;
+    return `warning: the product ${product.name} does not declare ${title}; to store it as ${name}, ${check}give ${pairToFlag('rename', title, name)}`;
+  });
+}
