@@ -78,7 +78,7 @@ export const receiverResource = fields({
       severity: list(choice(alarmSeverities), { single: true, least: 1 }),
       /** Only alarms of these rules. */
       rule: list(text({ most: 64 }), { single: true, least: 1, most: 100 }),
-      /** Only alarms of devices that have all these labels, in exactly this spelling. */
+      /** Only alarms of devices that have all these labels. Their names are case-insensitive, and their values are not. */
       labels: map(text({ least: 0, most: 256 }), { most: 20 }),
     }),
     { single: true, most: 50 },

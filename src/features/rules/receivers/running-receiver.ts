@@ -11,7 +11,7 @@ import type { FeatureHost } from '../../../host/feature.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import { hasDirectory, readWholeInfo } from '../../devices/api/device-facts.js';
 import { findDisplayName } from '../../devices/api/display-name.js';
-import { findName } from '../../devices/api/device-names.js';
+import { findLabel, findName } from '../../devices/api/device-names.js';
 import type { Alarm } from '../api/rule-state.js';
 import { actionServicesOf } from '../cluster/action-services.js';
 import { ruleMetrics } from '../cluster/rule-metrics.js';
@@ -113,7 +113,8 @@ export class RunningReceiver {
     if (routes === undefined || routes.some(({ labels }) => labels === undefined)) return true;
     if (routes.length === 0) return false;
     const own = await this.#readLabels(alarm);
-    const matches = (labels: Labels): boolean => Object.entries(labels).every(([name, text]) => own?.[name] === text);
+    const matches = (labels: Labels): boolean =>
+      Object.entries(labels).every(([name, text]) => findLabel(own ?? {}, name) === text);
     return own === undefined || routes.some(({ labels = {} }) => matches(labels));
   }
 
@@ -171,7 +172,7 @@ function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<str
     const named = alarms.map((alarm) => ({
       ...alarm,
       displayName: findDisplayName(labels.get(alarm.id)),
-      site: labels.get(alarm.id)?.['site'],
+      site: findLabel(labels.get(alarm.id) ?? {}, 'site'),
     }));
     return {
       id,

@@ -46,6 +46,17 @@ describe('a receiver', () => {
     );
   });
 
+  it('finds the label Site by the name site, for its routes and its text', async () => {
+    const site = await ReceiverSite.start();
+    await site.apply(
+      receiverOf('ops', ', routes: { labels: { site: north } }'),
+      "{ kind: rule, name: full, from: '/device/tank/{id}/level', each: id, alarm: { raise: value > 0 } }",
+    );
+    await site.plant.settle(site.plant.node('a').devices.put('tank/n', { labels: { Site: 'north' } }));
+    await site.send('/device/tank/n/level', 1, 15_000);
+    assert.match(textsOf(site).join(), /^tank\/n, north: /);
+  });
+
   it('explains an alarm as the guide shows', async () => {
     const site = await ReceiverSite.start(['a']);
     const topic = '/device/room/{id}/message/property/report';
