@@ -56,7 +56,7 @@ export function findStateText(value: unknown): string | undefined {
     readField(value, name),
   );
   if (typeof device !== 'string' || typeof state !== 'string' || typeof sinceMs !== 'number') return undefined;
-  return typeof reason === 'string' ? `${state} (${reason})` : state;
+  return typeof reason === 'string' && reason !== state ? `${state} (${reason})` : state;
 }
 
 /** Whether a value is the state of a device that has lost its connection. A connected device is silent without a `reason`. */

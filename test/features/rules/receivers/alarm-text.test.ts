@@ -70,6 +70,7 @@ describe('the text about alarms', () => {
 describe('the value of an alarm, in a message and in a list', () => {
   const state = { device: 'p/a', state: 'offline', sinceMs: 1, node: 'n0', reason: 'left' };
   for (const [value, text] of [
+    [{ ...state, state: 'silent', reason: 'silent' }, 'silent'],
     [state, 'offline (left)'],
     [textToBytes('{"level":2}'), '{"level":2}'],
     [{ base64: 'eyJsZXZlbCI6Mn0=' }, '{"level":2}'],
