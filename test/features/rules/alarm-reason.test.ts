@@ -77,6 +77,11 @@ describe('the reason of an alarm', () => {
     assert.equal((await changesOf(rule, [report]))[0]?.reason, 'top is 1,864 ppm, above 1,000');
   });
 
+  it('gives a total the title of the property whose name it has', async () => {
+    const rule = 'total: { every: 1m, properties: { co2: { max: co2 } } }\nalarm: { raise: $.co2 > 1000 }';
+    assert.equal((await changesOf(rule, [report]))[0]?.reason, 'CO2 is 1,864 ppm, above 1,000');
+  });
+
   it('stays through a new severity and the end, which add the newer value', async () => {
     const rule = 'each: device\nalarm: { raise: $.co2 > 1000, severity: { critical: $.co2 > 2000 } }';
     const changes = await changesOf(rule, [{ co2: 1100 }, { co2: 2500 }, { co2: 600 }]);

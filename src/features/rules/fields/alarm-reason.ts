@@ -105,7 +105,9 @@ function createFindOrigin({ aggregates, total, expressions }: Explained): (path:
     }
     const name = property.join('.');
     if (path[0] === 'previous') return { name: `previous ${name}`, measured: property };
-    return totals.has(name) ? { name, measured: totals.get(name) } : { measured: property, charted: property };
+    if (!totals.has(name)) return { measured: property, charted: property };
+    const measured = totals.get(name);
+    return measured?.join('.') === name ? { measured } : { name, measured };
   };
 }
 
