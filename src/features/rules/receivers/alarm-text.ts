@@ -9,7 +9,12 @@ import type { Alarm } from '../api/rule-state.js';
 import { rankOf } from './machine/alarm-rank.js';
 
 /** An alarm with the display name and the site of its device. */
-export type NamedAlarm = Alarm & { readonly displayName?: string | undefined; readonly site?: string | undefined };
+export type NamedAlarm = Alarm & {
+  readonly displayName?: string | undefined;
+  readonly site?: string | undefined;
+  /** See `QueuedMessage.earlierCount`. */
+  readonly earlierCount?: number | undefined;
+};
 
 /** The alarms of one rule with the same change. */
 interface Section {
@@ -73,7 +78,7 @@ export function cutText(text: string, bytesMax: number): string {
 
 /** A phone shows only the beginning of a message, so one about a single alarm begins with where and what. */
 function findSingle([alarm, other]: readonly NamedAlarm[]):
-  | { readonly alarm: Alarm; readonly lead: string }
+  | { readonly alarm: NamedAlarm; readonly lead: string }
   | undefined {
   if (alarm?.reason === undefined || other !== undefined) return undefined;
   return { alarm, lead: escapeControls(withReason(cutText(alarm.displayName ?? idOf(alarm), valueLengthMax), alarm)) };
@@ -132,13 +137,24 @@ function withReason(name: string, alarm: NamedAlarm): string {
 }
 
 /** A device chooses its values, so they must not begin a line of their own. */
-function withDetails(lead: string, alarm: Alarm): string {
-  const { raisedMs, value, active, severity, by, note } = alarm;
+function withDetails(lead: string, alarm: NamedAlarm): string {
+  const { raisedMs, value, active, severity, by, note, earlierCount = 0 } = alarm;
+  const earlier = earlierCount === 1 ? '1 earlier alarm that has' : `${earlierCount} earlier alarms that have`;
   const isShown = value !== null && addsToReason(alarm);
   const shown = isShown && cutText(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
   const raised = `raised ${timeToText(raisedMs)}`;
   return escapeControls(
-    [lead, shown, raised, !active && `was ${severity}`, by && `by ${by}`, note].filter(Boolean).join(', '),
+    [
+      lead,
+      shown,
+      raised,
+      earlierCount > 0 && `after ${earlier} cleared`,
+      !active && `was ${severity}`,
+      by && `by ${by}`,
+      note,
+    ]
+      .filter(Boolean)
+      .join(', '),
   );
 }
 

@@ -169,8 +169,10 @@ function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<str
   const to = messages[0]?.to;
   const texts = sortByUrgency(messages).flatMap(({ content }) => content?.text ?? []);
   if (texts.length === 0) {
+    const earlierCounts = new Map(messages.map(({ alarm, earlierCount }) => [alarm?.id, earlierCount]));
     const named = alarms.map((alarm) => ({
       ...alarm,
+      earlierCount: earlierCounts.get(alarm.id),
       displayName: findDisplayName(labels.get(alarm.id)),
       site: findLabel(labels.get(alarm.id) ?? {}, 'site'),
     }));

@@ -71,6 +71,24 @@ describe('a receiver', () => {
     assert.equal(toShape(textsOf(site).join()), toShape(readNamedBlock('docs/guide/alarms.md', 'reason').trim()));
   });
 
+  it('counts the alarms of a backlog that have ended before its message', async () => {
+    const site = await ReceiverSite.start();
+    await site.apply(
+      receiverOf('ops'),
+      "{ kind: rule, name: air, from: '/air/{id}', each: id, time: value.timeMs, alarm: { raise: value.high, for: 15m } }",
+    );
+    const { bus, parts } = site.plant.node('a');
+    const nowMs = Math.floor(parts.clock.wallMs());
+    for (let at = 0; at < 40; at += 1)
+      bus.publish('/air/k', { timeMs: nowMs - (39 - at) * 300_000, high: at % 10 > 3 });
+    await site.plant.pass(15_000);
+    await site.send('/air/k', { timeMs: nowMs + 15_000, high: false }, 65_000);
+    assert.deepEqual(
+      textsOf(site).map((text) => /after .*/.exec(text)?.[0]),
+      ['after 3 earlier alarms that have cleared', undefined],
+    );
+  });
+
   it('has its failures in a metric until a message arrives @slow', async () => {
     const values = new Map<string, number>();
     const gauge: Metrics['gauge'] = (name) => ({ set: (value) => void values.set(name, value) });

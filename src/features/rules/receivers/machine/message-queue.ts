@@ -18,6 +18,8 @@ export interface QueuedMessage {
   /** Of two messages in a line, the later one stays. */
   readonly atMs: number;
   readonly alarm?: Alarm | undefined;
+  /** The earlier alarms of its place that it has replaced before their end was sent. */
+  readonly earlierCount?: number | undefined;
   /** From this time of the wall clock on, a failed attempt of its group gives it up. */
   readonly untilMs?: number | undefined;
   /** A text whose alarm has begun or ended while it waited for its turn. */
@@ -171,7 +173,7 @@ export class MessageQueue {
     const isOvertaking = known !== undefined && this.#isOnItsWay(known);
     const sentMs = message.sentMs ?? (known?.alarm?.id === message.alarm?.id ? known?.sentMs : undefined);
     const outcome = isOvertaking ? undefined : message.outcome;
-    this.#replace(known, { ...message, sentMs, outcome }, nowMs, waitMs);
+    this.#replace(known, { ...withEarlier(message, known), sentMs, outcome }, nowMs, waitMs);
     const group = this.#groups.get(message.group);
     if (group !== undefined) noteAttempt(group, arrival, nowMs);
   }
@@ -238,6 +240,7 @@ export class MessageQueue {
       }
       [group.failures, group.error, group.dueMs] = [0, undefined, nowMs + (isSent ? result.pauseMs : 0)];
       this.#defer(current, result, nowMs, wallMs);
+      this.#discountTold(messages, nowMs);
     } else {
       if (result.kind === 'too-large') group.capacity = messages.reduce((sum, { share }) => sum + share, 0) / 2;
       else moveToEnd(group, messages);
@@ -281,6 +284,16 @@ export class MessageQueue {
       losses[isOutdated ? 'outdated' : 'expired'] += 1;
     }
     return losses;
+  }
+
+  /** A message that came while these were on their way has counted what they have now told. */
+  #discountTold(messages: readonly QueuedMessage[], nowMs: number): void {
+    for (const { place, line, alarm, earlierCount = 0 } of messages) {
+      const next = this.find(place, line);
+      if (line !== '' || next?.earlierCount === undefined || next.outcome !== undefined) continue;
+      const toldCount = earlierCount + (alarm?.active === false && alarm.id !== next.alarm?.id ? 1 : 0);
+      this.#replace(next, { ...next, earlierCount: next.earlierCount - toldCount }, nowMs, 0);
+    }
   }
 
   /** The copies expire, or an address that is deferred for ever would fill the queue of all. */
@@ -355,6 +368,13 @@ export class MessageQueue {
 /** The outcome of a message has the time of that message. Only the changes of an alarm never share a time. */
 function isNew({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
   return atMs === known.atMs ? outcome !== undefined || alarm === undefined : atMs > known.atMs;
+}
+
+/** Only the newest change of a place is sent, so it counts the alarms that it replaces. */
+function withEarlier(message: QueuedMessage, known: QueuedMessage | undefined): QueuedMessage {
+  if (message.line !== '' || known === undefined || known.outcome !== undefined) return message;
+  const earlierCount = (known.earlierCount ?? 0) + (known.alarm?.id === message.alarm?.id ? 0 : 1);
+  return earlierCount === 0 ? message : { ...message, earlierCount };
 }
 
 /** In a line of its own, the next text of its step does not replace it. Without its alarm, the record goes as soon as it is sent. */

@@ -36,6 +36,21 @@ describe('a queue of messages', () => {
     assert.equal(take()[0]?.messages[0]?.atMs, 2);
   });
 
+  for (const [result, count] of [
+    [sent, 0],
+    [{ kind: 'failed', error: 'away' }, 2],
+  ] as const) {
+    it(`counts ${count} earlier alarms if the message about them ends as ${result.kind}`, () => {
+      const { alarm = assert.fail() } = messageOf(1, false);
+      const endOf = (atMs: number): QueuedMessage => messageOf(atMs, false, { alarm: { ...alarm, id: `${atMs}` } });
+      const { queue, take } = start(endOf(1), endOf(2));
+      const [first = assert.fail()] = take();
+      queue.add({ message: endOf(3), waitMs: 0 }, 0);
+      queue.finish(first, result, 0, 0);
+      assert.equal(take(5000)[0]?.messages[0]?.earlierCount, count);
+    });
+  }
+
   it('fills a batch with the most urgent messages', () => {
     const textOf = (place: string, more: Partial<QueuedMessage> = {}): QueuedMessage =>
       messageOf(1, true, { place, content: { text: place }, ...more });
