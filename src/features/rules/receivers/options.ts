@@ -85,7 +85,7 @@ export const receiverResource = fields({
   ),
   /** How long the first change waits for others, which go into the same message. */
   groupWaitMs: duration({ usual: '10s', least: 0, most: '1h' }),
-  /** The least time between two messages about alarms. */
+  /** The least time between two messages about alarms. A new critical alarm does not wait for it after a less urgent message. */
   groupIntervalMs: duration({ usual: '1m', least: '6s', most: '1d' }),
   /** The longest wait for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
   timeoutMs: duration({ usual: '10s', most: '25s' }),

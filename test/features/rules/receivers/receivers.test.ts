@@ -131,6 +131,13 @@ describe('a receiver', () => {
     assert.ok((site.attempts[1] ?? 0) - (site.attempts[0] ?? 0) >= 30_000);
   });
 
+  it('sends a critical alarm without the interval after a warning, but not after another critical one', async () => {
+    const site = await ReceiverSite.start();
+    await site.apply(receiverOf('ops', ', groupWait: 1s'), ruleOf('leak'), ruleOf('smoke', '', ', severity: critical'));
+    for (const topic of ['/leak/a', '/leak/b', '/smoke/c', '/smoke/d']) await site.send(topic, 1, 2000);
+    assert.deepEqual(site.changesAt('/ops'), ['a raised', 'b raised,c raised']);
+  });
+
   it('gets the alarms of its routes, and follows one that has left them @slow', async () => {
     const site = await ReceiverSite.start();
     const from = "'/device/tank/{id}/level'";

@@ -94,6 +94,10 @@ export interface QueueSummary {
 interface Group {
   readonly waiting: Map<string, QueuedMessage>;
   dueMs: number;
+  /** When the first new critical alarm since the last batch has waited long enough for others. */
+  urgentMs: number;
+  /** The last batch had no critical alarm, and did not leave early itself. So flapping adds at most one batch to each pause. */
+  mayLeaveEarly: boolean;
   /** The keys of the batch that is on its way. */
   sending: ReadonlySet<string> | undefined;
   /** Limits the sum of shares in a batch, once the server has found one too large. */
@@ -175,7 +179,9 @@ export class MessageQueue {
     const outcome = isOvertaking ? undefined : message.outcome;
     this.#replace(known, { ...withEarlier(message, known), sentMs, outcome }, nowMs, waitMs);
     const group = this.#groups.get(message.group);
-    if (group !== undefined) noteAttempt(group, arrival, nowMs);
+    if (group === undefined) return;
+    noteAttempt(group, arrival, nowMs);
+    if (isUrgent(message, known)) group.urgentMs = Math.min(group.urgentMs, nowMs + waitMs);
   }
 
   /**
@@ -213,9 +219,10 @@ export class MessageQueue {
     for (const [name, group] of Array.from(this.#groups)) {
       if (group.sending !== undefined) continue;
       const hasWork = group.waiting.size + group.failures > 0;
-      if (group.dueMs > nowMs) nextMs = Math.min(nextMs, hasWork ? group.dueMs : Infinity);
+      const dueMs = dueMsOf(group);
+      if (dueMs > nowMs) nextMs = Math.min(nextMs, hasWork ? dueMs : Infinity);
       else if (group.waiting.size === 0) this.#groups.delete(name);
-      else if (this.#sendingCount < sendingMax) batches.push(this.#begin(name, group, textShares));
+      else if (this.#sendingCount < sendingMax) batches.push(this.#begin(name, group, textShares, nowMs));
     }
     for (const [message, untilMs] of this.#ended) {
       if (untilMs > nowMs) break;
@@ -322,8 +329,10 @@ export class MessageQueue {
     return this.#groups.get(message.group)?.sending?.has(keyOf(message)) === true;
   }
 
-  #begin(name: string, group: Group, textShares: number): Batch {
+  #begin(name: string, group: Group, textShares: number, nowMs: number): Batch {
     const messages = chooseBatch(group, textShares);
+    group.mayLeaveEarly = group.dueMs <= nowMs && !messages.some((message) => isCritical(message));
+    group.urgentMs = Infinity;
     group.sending = new Set(messages.map((message) => keyOf(message)));
     this.#sendingCount += 1;
     this.#groups.delete(name);
@@ -380,6 +389,20 @@ function withEarlier(message: QueuedMessage, known: QueuedMessage | undefined): 
 /** In a line of its own, the next text of its step does not replace it. Without its alarm, the record goes as soon as it is sent. */
 function toOutdated({ alarm, ...message }: QueuedMessage): QueuedMessage {
   return { ...message, line: `${message.line} outdated`, severity: alarm?.severity, isOutdated: true };
+}
+
+function isCritical({ alarm }: QueuedMessage): boolean {
+  return alarm?.active === true && alarm.severity === 'critical';
+}
+
+/** True if a receiver learns that an alarm has become critical. The pauses of a step with its own address are limits, which hold for all. */
+function isUrgent(message: QueuedMessage, known: QueuedMessage | undefined): boolean {
+  if (!isCritical(message) || message.outcome !== undefined || message.content?.event !== undefined) return false;
+  return known === undefined || !isCritical(known) || known.alarm?.id !== message.alarm?.id;
+}
+
+function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): number {
+  return mayLeaveEarly && failures === 0 && waiting.size > 0 ? Math.min(dueMs, urgentMs) : dueMs;
 }
 
 /** Those that fit into one sending, in their order. */
@@ -447,6 +470,8 @@ function createGroup(): Group {
   return {
     waiting: new Map(),
     dueMs: -Infinity,
+    urgentMs: Infinity,
+    mayLeaveEarly: false,
     sending: undefined,
     capacity: Infinity,
     failures: 0,

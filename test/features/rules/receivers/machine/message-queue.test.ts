@@ -75,6 +75,27 @@ describe('a queue of messages', () => {
     assert.equal(queue.finish(last, { kind: 'failed', error: '450' }, 10_000, 86_400_000).expired, 1);
   });
 
+  for (const [result, times] of [
+    [{ kind: 'sent', pauseMs: 60_000 }, [1000, 61_000, 62_000]],
+    [{ kind: 'failed', error: 'busy', retryAfterMs: 60_000 }, [60_000]],
+  ] as const) {
+    it(`limits the batches of a flapping critical alarm that end as ${result.kind}`, () => {
+      const { queue, take } = start(messageOf(1, true));
+      queue.finish(take()[0] ?? assert.fail(), result, 0, 0);
+      const taken: number[] = [];
+      for (let nowMs = 1000; nowMs < 100_000; nowMs += 1000) {
+        for (const { alarm = assert.fail(), ...rest } of [messageOf(nowMs, true), messageOf(nowMs + 1, false)]) {
+          queue.add({ message: { ...rest, alarm: { ...alarm, severity: 'critical' } }, waitMs: 0 }, nowMs);
+        }
+        for (const batch of take(nowMs)) {
+          taken.push(nowMs);
+          queue.finish(batch, result, nowMs, nowMs);
+        }
+      }
+      assert.deepEqual(taken, times);
+    });
+  }
+
   it('gives up an old message only when an attempt fails', () => {
     const { queue, take } = start(messageOf(1, true, { untilMs: 100 }));
     const failAt = (nowMs: number, wallMs: number): number =>
