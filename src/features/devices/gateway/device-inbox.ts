@@ -19,6 +19,7 @@ import type { PublishedMessage } from './device-publisher.js';
 import { orderKeyOf } from './online-devices.js';
 import { askFor } from './directory-questions.js';
 import type { InboxDeps } from './inbox-deps.js';
+import { withPauses } from './reading-lists.js';
 import { RetainedDevices } from './retained-devices.js';
 import { ClientRights, findUserDevice } from './client-rights.js';
 import type { Whereabouts } from '../directory/device-visits.js';
@@ -212,7 +213,7 @@ export class DeviceInbox {
     const delays = this.#delays;
     const outcome = isPlain
       ? this.#onItem(decoded, message)
-      : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
+      : this.#onItems('kind' in decoded ? [decoded] : this.#deps.publisher.order(decoded), message, 0, 'taken');
     if (delays === this.#delays) return outcome;
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
@@ -320,7 +321,7 @@ export class DeviceInbox {
   }
 
   async #readMore({ read, needs }: DecodedItem & { kind: 'more' }, message: TransportMessage): Promise<MessageOutcome> {
-    const { pause, protocol } = this.#deps;
+    const { pause, protocol, publisher } = this.#deps;
     const asker = { client: this.#client, message, allows: (device: DeviceRef) => this.allows({ device }) };
     const facts = needs === undefined ? await pause().then(() => undefined) : await askFor(this.#deps, asker, needs);
     if (facts !== undefined && 'outcome' in facts) {
@@ -328,7 +329,7 @@ export class DeviceInbox {
     }
     const decoded = protocol.readMore(() => read(facts), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
-    return this.#inTurn(() => this.#onItems([decoded].flat(), message, 0, 'taken'));
+    return this.#inTurn(() => this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'));
   }
 
   /** A client that takes nothing over must not do so by being at another node. */

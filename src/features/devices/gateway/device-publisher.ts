@@ -4,7 +4,14 @@ import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import type { DurablePublisher, KeepOptions, KeepOutcome, TopicMemo } from '../../../state/sinks/api.js';
-import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
+import type {
+  DecodedItem,
+  DeviceMessage,
+  DeviceRef,
+  DeviceSession,
+  MessageOutcome,
+  TransportMessage,
+} from '../api/device.js';
 import type { KeptReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
@@ -13,6 +20,7 @@ import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
 import { findEpochMs } from '../../../core/time/epoch.js';
 import { type ArrivalDeps, ArrivalTimes } from './arrival-times.js';
+import { toOldestFirst } from './reading-lists.js';
 import { findReportId } from './report-ids.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
@@ -94,6 +102,11 @@ export class DevicePublisher {
     this.#arrivals = new ArrivalTimes(deps);
     const { level, timeoutMs } = acknowledge;
     this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, takeoverMs) };
+  }
+
+  /** The items of one message, in the order in which they are published. */
+  order(items: readonly DecodedItem[]): readonly DecodedItem[] {
+    return toOldestFirst(items, this.#deps.products, this.#deps.clock.wallMs());
   }
 
   /** The message with the values that its product has converted, or why it is refused. */

@@ -90,7 +90,6 @@ const depthMax = 32;
 
 /** Readings in one message, as in a profile. A longer list is refused. */
 const readingsMax = 1000;
-const readingsPerTurn = 100;
 
 const { event: eventPrefix, ask: askPrefix } = deviceTopics;
 
@@ -129,17 +128,8 @@ function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessag
     return withSender(device, payloadFault(why));
   }
   if (isPreview === true) return { kind: 'report', device, properties: {} };
-  return readList(device, value);
-}
-
-function readList(device: DeviceRef, readings: readonly Readonly<Record<string, unknown>>[]): DecodedItem {
-  return {
-    kind: 'more',
-    read: () => [
-      ...readings.slice(0, readingsPerTurn).map((properties) => ({ kind: 'report', device, properties }) as const),
-      ...(readings.length > readingsPerTurn ? [readList(device, readings.slice(readingsPerTurn))] : []),
-    ],
-  };
+  const readings: readonly Readonly<Record<string, unknown>>[] = value;
+  return { kind: 'more', read: () => readings.map((properties) => ({ kind: 'report', device, properties }) as const) };
 }
 
 function decodeEvent(device: DeviceRef, event: string, payload: Uint8Array): DeviceMessage | DeviceFault {

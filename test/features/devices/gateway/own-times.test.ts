@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readField } from '../../../../src/core/errors.js';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
@@ -33,13 +34,13 @@ describe('the own time of a device', () => {
     assert.deepEqual([find({ ts: 'noon' }), find({ ts: null }), find(3)], [Number.NaN, undefined, undefined]);
   });
 
-  it('is the time of each reading of a list and of an event, and is no property', async () => {
+  it('is the time of each reading of a list, oldest first, and of an event, and is no property', async () => {
     const { site, node, seen, say } = await start({ timeField: 'ts' });
     const readings = Array.from({ length: 250 }, (_, index) => ({ ts: thenMs / 1000 - index, t: index }));
     assert.ok(await say('p/a/report', readings));
     assert.deepEqual(
       seen.map(({ timeMs, properties }) => [timeMs, properties]),
-      readings.map(({ ts, t }) => [1000 * ts, { t }]),
+      readings.toReversed().map(({ ts, t }) => [1000 * ts, { t }]),
     );
     assert.deepEqual((await site.cluster.settle(node.devices.read('p/a'))).properties, { t: 0 });
     await say('p/a/event/door', { ts: thenMs });
@@ -57,6 +58,45 @@ describe('the own time of a device', () => {
       seen.map(({ timeMs }) => timeMs),
       [0, 30, 60, 90].map((minute) => Date.UTC(2020, 9, 25, 0, minute)),
     );
+  });
+
+  it('reverses a list only if its times show that it is newest first', async () => {
+    const { seen, say } = await start({ timeField: 'ts', timeZone: 'Europe/Berlin' });
+    for (const [times, order] of [
+      [
+        [thenMs + 1, thenMs],
+        [1, 0],
+      ],
+      [
+        [thenMs, thenMs],
+        [0, 1],
+      ],
+      [
+        [thenMs + 1, thenMs, 'noon'],
+        [0, 1, 2],
+      ],
+      [
+        [thenMs, 5],
+        [0, 1],
+      ],
+      [
+        ['2020-10-25 02:45', '2020-10-25 02:00'],
+        [0, 1],
+      ],
+      [
+        ['2020-07-01 03:00', '2020-07-01 02:00', '2020-07-01 01:00'],
+        [2, 1, 0],
+      ],
+    ] as const) {
+      await say(
+        'p/a/report',
+        times.map((ts, t) => ({ ts, t })),
+      );
+      assert.deepEqual(
+        seen.slice(-times.length).map(({ properties }) => readField(properties, 't')),
+        order,
+      );
+    }
   });
 
   it('costs no value if it cannot be read', async () => {

@@ -1,0 +1,58 @@
+import { skewMsMax } from '../../../core/report-order.js';
+import { findEpochMs } from '../../../core/time/epoch.js';
+import type { DecodedItem } from '../api/device.js';
+import type { Products } from '../api/node-products.js';
+
+type Report = DecodedItem & { readonly kind: 'report' };
+
+const readingsPerTurn = 100;
+
+/**
+ * Reverses the readings of one device if they are listed newest first, because rules drop a reading that follows a newer one. Sorting would mix up
+ * the local times of the hour that occurs twice, which only their order tells apart.
+ */
+export function toOldestFirst(
+  items: readonly DecodedItem[],
+  products: Products | undefined,
+  nowMs: number,
+): readonly DecodedItem[] {
+  return items.length > 1 && isReadingList(items) && isNewestFirst(items, products, nowMs) ? items.toReversed() : items;
+}
+
+/** Cuts a long list of readings into parts, between which the node does other work. */
+export function withPauses(items: readonly DecodedItem[]): readonly DecodedItem[] {
+  if (items.length <= readingsPerTurn || !isReadingList(items)) return items;
+  const readFrom = (start: number): readonly DecodedItem[] => {
+    const end = start + readingsPerTurn;
+    const part = items.slice(start, end);
+    return end < items.length ? [...part, { kind: 'more', read: () => readFrom(end) }] : part;
+  };
+  return readFrom(0);
+}
+
+function isReadingList(items: readonly DecodedItem[]): items is readonly Report[] {
+  const [first] = items;
+  if (first?.kind !== 'report') return false;
+  const { product, id } = first.device;
+  return items.every((item) => item.kind === 'report' && item.device.id === id && item.device.product === product);
+}
+
+/** False if a reading has no usable time, since it then counts at its arrival. */
+function isNewestFirst(reports: readonly Report[], products: Products | undefined, nowMs: number): boolean {
+  let isLocal = false;
+  // The order needs no offsets, which are slow to find.
+  const fromLocal = (clockMs: number): number => {
+    isLocal = true;
+    return clockMs;
+  };
+  let lastMs: number | undefined;
+  let stepsBack = 0;
+  for (const { device, properties, timeMs: count } of reports) {
+    const timeMs = findEpochMs(products?.find(device.product)?.findTime?.(properties, fromLocal) ?? count ?? 0);
+    if (timeMs === undefined || (!isLocal && timeMs > nowMs + skewMsMax)) return false;
+    stepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
+    lastMs = timeMs;
+  }
+  // Local times go back once in autumn.
+  return stepsBack > (isLocal ? 1 : 0);
+}
