@@ -3,7 +3,7 @@ kind: rule
 name: too-hot
 from: /device/boiler/{device}/message/property/report
 where: has(value.properties.temperature)
-# A reading counts at its own time, as in the history, also if it arrives late.
+# A reading counts at its own time. One that arrives after a newer one is skipped, so send a backlog first.
 time: value.timeMs
 # Each boiler has its own alarm. Its limit is 90, unless it has the setting "limit".
 each: device

@@ -9,6 +9,7 @@ import { Listeners, type Unlisten } from '../../core/listeners.js';
 import type { LogFields, Logger } from '../../core/logger.js';
 import { findTenant, toOwnName } from '../../core/tenant-names.js';
 import type { Concern, Concerns } from '../../host/concerns.js';
+import { skewMsMax } from '../../core/report-order.js';
 import { copyText } from '../../core/text.js';
 import { KeyLimit, WindowLimit } from '../../core/time/rate-limit.js';
 import { findMissingField } from '../../expression/missing-fields.js';
@@ -52,6 +53,8 @@ const queuedErrors = new WeakSet<Error>();
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
 const ofSomeText = 'events of some devices';
+const backlogText =
+  'skipped readings that came too late, so alarms or results may be missing: let the device send its backlog oldest first and before its live readings; scalebus rule try --from shows what was missed';
 /** Devices that a warning names. */
 const namedMax = 5;
 
@@ -86,6 +89,7 @@ export class RuleMonitor {
   missingField: string | undefined = undefined;
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
+  #backlogs: WarningLimit | undefined;
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
@@ -309,6 +313,16 @@ export class RuleMonitor {
     );
   }
 
+  /** A rule with `time` has dropped an event. A recent reading gets no warning, because it is mostly one that was delivered twice. */
+  late({ topic, value }: RuleMessage): void {
+    const { clock, logger } = this.#deps;
+    const timeMs = readField(value, 'timeMs');
+    if (typeof timeMs !== 'number' || timeMs > clock.wallMs() - skewMsMax) return;
+    if (!(this.#backlogs ??= new WarningLimit(3)).take(topic, clock.now())) return;
+    logger.warn(`a rule ${backlogText}`, { rule: this.#rule, topic });
+    this.#logAtDevice(topic, backlogText);
+  }
+
   /** A key was given up to make space for another one. */
   forgot(key: string): void {
     const { clock, logger } = this.#deps;
@@ -370,19 +384,19 @@ export class RuleMonitor {
     if (this.#openFailures().causes.take(error, this.#deps.clock.now()) || hasStack) {
       this.#deps.logger.error('a rule failed', { rule: this.#rule, error, ...stack });
     }
-    if (message !== undefined) this.#logAtDevice(message, error);
+    if (message !== undefined) this.#logAtDevice(message.topic, `failed: ${withoutCode(error)}`);
     const event = message === undefined ? {} : { event: { topic: message.topic, value: this.#toKept(message.value) } };
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: error, ...event };
     if (message !== undefined) this.#tell({ outcome: 'failed', message, error });
   }
 
   /** A tenant reads the log of its device, and must not learn of the rules of the operator. */
-  #logAtDevice({ topic }: RuleMessage, error: string): void {
+  #logAtDevice(topic: string, text: string): void {
     const { host, clock } = this.#deps;
     const device = host?.logAtDevice && findTopicDevice(this.#rule, topic);
     if (device === undefined || findTenant(device) !== findTenant(this.#rule)) return;
-    if (!this.#openFailures().devices.take(device + error, clock.now())) return;
-    host?.logAtDevice?.(device, `${toOwnName(this.#rule)} failed: ${withoutCode(error)}`);
+    if (!this.#openFailures().devices.take(device + text, clock.now())) return;
+    host?.logAtDevice?.(device, `${toOwnName(this.#rule)} ${text}`);
   }
 
   /** The mistakes of a tenant are its own, and must not fail the operator's `status --check`. */

@@ -196,7 +196,7 @@ export class RuleState {
       scheduler?.open();
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       scheduler?.close();
-      isSkipped = outcome === 'late' && store.machine.plan.ordersReadings;
+      if (outcome === 'late') isSkipped = this.#noteLate(event);
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
       scheduler?.close();
@@ -209,6 +209,13 @@ export class RuleState {
     }
     this.planWrite();
     return !isSkipped;
+  }
+
+  /** True if the event counts as skipped. */
+  #noteLate(event: RuleEvent): boolean {
+    const { time, ordersReadings } = this.store.machine.plan;
+    if (time !== undefined) this.#deps.monitor.late(event);
+    return ordersReadings;
   }
 
   #saveIfChanged(slot: OwnedSlot, state: KeyState, before: KeyState | undefined): void {

@@ -167,6 +167,18 @@ describe('a device whose clock is reset', () => {
   });
 });
 
+describe('a backlog that follows a live reading', () => {
+  it('gives one warning with the remedy, which a repeated reading does not', async () => {
+    const rule = await LocalRule.start(`${head}time: value.timeMs\nalarm: { raise: value.t > 80 }`);
+    const nowMs = rule.simulator.wallMs();
+    rule.send('a', { timeMs: nowMs, t: 20 }, { timeMs: nowMs - 1000, t: 20 });
+    assert.deepEqual([await rule.changes(1000), rule.warnings.length], [[], 0]);
+    rule.send('a', { timeMs: nowMs - 2 * hourMs, t: 95 }, { timeMs: nowMs - hourMs, t: 95 });
+    assert.deepEqual([await rule.changes(1000), rule.warnings.length], [[], 1]);
+    assert.match(rule.warnings.join(), /before its live readings/);
+  });
+});
+
 describe('a device that is removed', () => {
   const reports = '/device/{product}/{device}/message/**';
   const report = (name: string): string => `/device/${name}/message/property/report`;
