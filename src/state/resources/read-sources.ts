@@ -133,7 +133,7 @@ function* toResource(
   if (!isMap(document.tree.contents)) {
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
-  const files = pickFiles(document, given);
+  const files = pickFiles(document, given, ofSource);
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
@@ -170,10 +170,17 @@ function* toResource(
   return { ...resource, needs: ownNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
 }
 
-function pickFiles(document: YamlDocument, given: StoredResource['files']): Map<string, ResourceFile> {
+function pickFiles(
+  document: YamlDocument,
+  given: StoredResource['files'],
+  tenant: string | undefined,
+): Map<string, ResourceFile> {
   const files = new Map<string, ResourceFile>();
   for (const { name } of document.namedFiles()) {
     const file = Object.hasOwn(given, name) ? given[name] : undefined;
+    if (file === undefined && tenant !== undefined) {
+      throw invalid(`a tenant cannot use !file: write the content of ${name} into the document`);
+    }
     if (file === undefined) throw invalid(`the file ${name} was not sent with the document`);
     files.set(name, file);
   }

@@ -14,6 +14,14 @@ async function read(text: string): Promise<StoredResource[]> {
   return Array.from(drafts.values(), ({ resource }) => resource);
 }
 
+describe('a document of a tenant', () => {
+  it('is refused with the reason if it uses !file', async () => {
+    const text = 'kind: account\nname: north\npassword: !file secret\n';
+    const { faults } = await readSources([{ file: 'f', text, tenant: 'acme' }], () => '');
+    assert.match(faults[0]?.message ?? '', /a tenant cannot use !file/);
+  });
+});
+
 describe('the comments around a document', () => {
   const cases: readonly (readonly [string, ...string[]])[] = [
     [`\n# top\n\n${a}\n# end`, `# top\n\n${a}\n# end\n`],
