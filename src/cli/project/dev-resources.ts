@@ -1,11 +1,12 @@
 import { findDoubts } from '../../config/doubtful-texts.js';
 import type { GuestWork } from '../../host/commands/command.js';
-import type { NodeReport } from '../../state/resources/api.js';
+import type { NodeReport, ResourceInfo } from '../../state/resources/api.js';
 import { apply } from '../../state/resources/api/resource-changes.js';
 import { readResourceFiles } from '../../state/resources/api/resource-files.js';
 import { commitToLines, reportToLines } from '../../state/resources/commands/resource-lines.js';
 import { resourceWires } from '../../state/resources/operations.js';
 import { readSources } from '../../state/resources/read-sources.js';
+import { tenantOf } from '../../state/resources/stored-resource.js';
 import { layout, listYamlFiles } from './project-layout.js';
 
 const readyMaxMs = 20_000;
@@ -25,9 +26,14 @@ export async function applyResources(
     for (const line of await findTroubles(askStatus, pauseInStart)) terminal.note(line);
   }
   const { drafts } = await readSources(sources, () => '');
-  for (const { id } of await ask(resourceWires.get, {})) {
+  for (const { id } of (await ask(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
     if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
   }
+}
+
+/** A document of the project must name its tenant. One that belongs to a tenant without that field was applied by the tenant itself. */
+export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>): boolean {
+  return tenantOf(id) === undefined || /\btenant["']?\s*:/.test(text);
 }
 
 /** Lines about the nodes that have a trouble. It asks again while something only waits, until `pauseInStart` resolves with false. */

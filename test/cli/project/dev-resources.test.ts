@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { findTroubles } from '../../../src/cli/project/dev-resources.js';
+import { findTroubles, mayBeOfProject } from '../../../src/cli/project/dev-resources.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
+import { Plant } from '../../state/resources/plant.js';
 
 const ready: NodeReport = { node: 'c', state: 'ready', revision: 1, parts: [], resources: [] };
 const waiting: NodeReport = {
@@ -18,6 +19,19 @@ function find(...reports: NodeReport[]): Promise<string> {
   const ask = () => Promise.resolve(reports.splice(0, 1));
   return findTroubles(ask, () => Promise.resolve(reports.length > 0)).then((lines) => lines.join('\n'));
 }
+
+describe('the resources that dev expects in a file', () => {
+  it('are not those that a tenant has applied itself', async () => {
+    const plant = await Plant.of({ a: { data: 'data' } });
+    await plant.apply('{ kind: tenant, name: acme }', '{ kind: product, name: given, tenant: acme }');
+    await plant.done(plant.resources.apply([{ file: 'f', text: '{ kind: product, name: own }', tenant: 'acme' }]));
+    const all = await plant.settle(plant.resources.get());
+    assert.deepEqual(
+      all.filter((one) => !mayBeOfProject(one)).map(({ id }) => id),
+      ['product/tenant--acme.own'],
+    );
+  });
+});
 
 describe('the troubles that scalebus dev shows', () => {
   it('leave out a wait that ends while the nodes start', async () => {
