@@ -135,6 +135,14 @@ describe('the progress of readings', () => {
     assert.equal(await advise('--unit', 'x=W', '--rename', 'CO2 (ppm)=co2', '--rename', 'Inside [°F]=t'), null);
     products = () => assert.fail('no answer');
     assert.deepEqual(await advise('--unit', 'x=W'), ['not compared']);
+    const instances = await guest.instances();
+    guest.instances = async (service?: string) => (service === 'scalebus.devices' ? [] : instances);
+    const documents = [
+      { id: 'product/room', text: 'properties: { co2: { type: number } }' },
+      { id: 'product/hall', text: 'model: !file hall.json' },
+    ];
+    guest.invoke = async (_service, method) => (method === 'get' ? documents : { points: 2, faults: [] });
+    assert.deepEqual(await advise('--unit', 'x=W'), ["--rename 'CO2 (ppm)=co2'"]);
   });
 
   it('in an import has the stored readings and the share of the file @slow', async () => {

@@ -18,6 +18,7 @@ import {
   type Confirmable,
   type Deletion,
   diff,
+  get,
   resourceService as service,
   test,
   toIds,
@@ -39,7 +40,6 @@ type Files = { readonly files: readonly string[] };
 type Named = { readonly resource?: string; readonly name?: string };
 type Filter = { readonly filter?: string };
 
-const get = defineWire(service, 'get', call<Filter, readonly ResourceInfo[]>(idempotent));
 const history = defineWire(service, 'history', call<Filter, readonly ResourceRevision[]>(idempotent));
 const rollback = defineWire(
   service,

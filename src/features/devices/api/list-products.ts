@@ -1,9 +1,27 @@
+import { parseYaml } from '../../../config/yaml.js';
+import { readField } from '../../../core/errors.js';
+import { finishNow } from '../../../core/time/slices.js';
 import type { GuestWork } from '../../../host/commands/command.js';
+import type { ResourceInfo } from '../../../state/resources/api.js';
+import { get } from '../../../state/resources/api/resource-changes.js';
+import { readProductInSlices } from '../models/read-product.js';
 import { productsWire } from '../operations.js';
 import type { ProductModel } from './product.js';
 
-/** The products that a command may see. It does not wait for a directory that no node has started. */
+/** The products that a command may see. Until a node keeps devices, they have only the `properties` of their documents. */
 export async function listProducts(work: GuestWork): Promise<readonly ProductModel[]> {
-  const nodes = await work.nodesOf(productsWire.service);
-  return nodes.length === 0 ? [] : work.ask(productsWire, undefined);
+  if ((await work.nodesOf(productsWire.service)).length > 0) return work.ask(productsWire, undefined);
+  if ((await work.nodesOf(get.service)).length === 0) return [];
+  return (await work.ask(get, { filter: 'product' })).map(resourceToProduct);
+}
+
+/** A listed document comes without its files and secrets, so it cannot be read as a whole. */
+function resourceToProduct({ id, text }: ResourceInfo): ProductModel {
+  const [document] = parseYaml(text);
+  const values = document?.values((file) => file);
+  const [value, typed] = [values?.value, values?.typed].map((all) => ({
+    kind: 'product',
+    properties: readField(all, 'properties'),
+  }));
+  return finishNow(readProductInSlices(value, id.slice(id.indexOf('/') + 1), typed));
 }

@@ -8,7 +8,7 @@ import { optional } from '../../../host/operations/inputs.js';
 import type { Asker, OperationRequest } from '../../../host/operations/operation-request.js';
 import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';
 import type { ConnectionTest } from '../../../host/resource-kind.js';
-import type { ResourceCommit, ResourceDifference, ResourceSource } from '../api.js';
+import type { ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
 import { noRegistryText } from '../node-resources.js';
 
 /** The service of each node that runs resources. A node that has just started is still loading it. */
@@ -43,6 +43,13 @@ export type Deletion = readonly string[] | Confirmable<{ readonly ids: readonly 
 export function toIds(deletion: Deletion): readonly string[] {
   return isRecord(deletion) && 'ids' in deletion ? deletion.ids : deletion;
 }
+
+/** Lists the resources. */
+export const get = defineWire(
+  resourceService,
+  'get',
+  call<{ readonly filter?: string }, readonly ResourceInfo[]>(idempotent),
+);
 
 /** Writes documents as one commit. */
 export const apply = {
