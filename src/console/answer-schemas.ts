@@ -25,6 +25,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/clients/deny": {"$ref":"#/components/schemas/DenyReport"},
   "/api/clients/end-session": {"type":"boolean"},
   "/api/clients/kick": {"type":"boolean"},
+  "/api/clients/rebalance": {"$ref":"#/components/schemas/RebalanceReport"},
   "/api/devices": {"$ref":"#/components/schemas/DevicePage"},
   "/api/devices/cancel": {"type":"boolean"},
   "/api/devices/command": {"$ref":"#/components/schemas/DeviceCommandResult"},
@@ -156,7 +157,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/tenants/usage": {"$ref":"#/components/schemas/UsageReport"},
   "/api/timeline": {"type":"object","properties":{"completeUntilMs":{"type":"number"},"items":{"type":"array","items":{"$ref":"#/components/schemas/HistoryEntry"}},"next":{"type":"string"},"notes":{"type":"array","items":{"type":"string"}}},"required":["completeUntilMs","items"]},
   "/api/tokens": {"type":"array","items":{"$ref":"#/components/schemas/TokenInfo"}},
-  "/api/tokens/create": {"type":"object","properties":{"createdMs":{"type":"number"},"expiresMs":{"type":"number"},"id":{"type":"string"},"label":{"type":"string"},"parent":{"type":"string"},"rights":{"type":"object","properties":{"append":{"type":"array","items":{"type":"string"}},"call":{"type":"array","items":{"type":"string"}},"follow":{"type":"array","items":{"type":"string"}},"manage":{"type":"array","items":{"type":"string"}},"publish":{"type":"array","items":{"type":"string"}},"request":{"type":"array","items":{"type":"string"}},"start":{"type":"array","items":{"type":"string"}},"subscribe":{"type":"array","items":{"type":"string"}},"view":{"type":"array","items":{"type":"string"}}},"required":[]},"token":{"type":"string"},"user":{"type":"string"}},"required":["createdMs","expiresMs","id","label","token","user"]},
+  "/api/tokens/create": {"type":"object","properties":{"createdMs":{"type":"number"},"expiresMs":{"type":"number"},"id":{"type":"string"},"label":{"type":"string"},"missingRights":{"type":"array","items":{"type":"string"}},"parent":{"type":"string"},"rights":{"type":"object","properties":{"append":{"type":"array","items":{"type":"string"}},"call":{"type":"array","items":{"type":"string"}},"follow":{"type":"array","items":{"type":"string"}},"manage":{"type":"array","items":{"type":"string"}},"publish":{"type":"array","items":{"type":"string"}},"request":{"type":"array","items":{"type":"string"}},"start":{"type":"array","items":{"type":"string"}},"subscribe":{"type":"array","items":{"type":"string"}},"view":{"type":"array","items":{"type":"string"}}},"required":[]},"token":{"type":"string"},"user":{"type":"string"}},"required":["createdMs","expiresMs","id","label","token","user"]},
   "/api/tokens/revoke": {"type":"null"},
 };
 
@@ -247,6 +248,7 @@ export const namedSchemas: Readonly<Record<string, object>> = {
   "QuotaReport": {"type":"object","properties":{"missing":{"type":"array","items":{"$ref":"#/components/schemas/MissingNode"}},"rows":{"type":"array","items":{"$ref":"#/components/schemas/QuotaUse"}}},"required":["missing","rows"]},
   "QuotaUse": {"type":"object","properties":{"limit":{"type":"number"},"node":{"type":"string"},"quota":{"type":"string"},"unit":{"type":"string","enum":["bytes","count"]},"used":{"type":"number"}},"required":["limit","quota","unit"]},
   "RaisedConcern": {"type":"object","properties":{"kind":{"type":"string","enum":["at-risk","lost","stopped"]},"message":{"type":"string"},"remedy":{"type":"string"},"sinceMs":{"type":"number"},"subject":{"type":"string"},"tenant":{"type":"string"}},"required":["kind","message","remedy","sinceMs","subject"]},
+  "RebalanceReport": {"type":"object","properties":{"disconnected":{"type":"number"},"nodes":{"type":"array","items":{"type":"object","properties":{"after":{"type":"number"},"before":{"type":"number"},"node":{"type":"string"}},"required":["after","before","node"]}},"outcome":{"type":"string","enum":["balanced","interrupted","not-reconnected","sticky","timeout","unmovable"]}},"required":["disconnected","nodes","outcome"]},
   "Receipt": {"type":"object","properties":{"dropped":{"type":"number"},"groups":{"type":"number"},"local":{"type":"number"},"nodes":{"type":"number"}},"required":["dropped","groups","local","nodes"]},
   "Receiver": {"type":"object","properties":{"gets":{"type":"string","enum":["maybe","no","yes"]},"node":{"type":"string"},"patterns":{"type":"array","items":{"type":"string"}},"reason":{"type":"string"},"subscription":{"type":"string"}},"required":["gets","node","patterns","reason"]},
   "ReceiverInfo": {"type":"object","properties":{"error":{"type":"string"},"failures":{"type":"number"},"name":{"type":"string"},"state":{"type":"string","enum":["failing","ready","unknown"]},"type":{"type":"string"},"waiting":{"type":"number"}},"required":["failures","name","state","type","waiting"]},

@@ -385,6 +385,8 @@ export class IncomingMessages {
 
   #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
     this.#deps.context.waiting.count -= answers.length;
+    const cameAt = answers[0]?.cameAt;
+    if (cameAt !== undefined) this.#deps.context.logins.noteMessage(cameAt);
     if (this.#awaited?.answers === answers) this.#awaited = undefined;
     for (const answer of answers) {
       answer.code = code;

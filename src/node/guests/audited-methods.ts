@@ -37,6 +37,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.mqtt-deny/deny", {"action":"clients/deny","subject":["by","value"]}],
   ["scalebus.mqtt/endSession", {"action":"clients/end-session","subject":["clientId"],"isBare":true}],
   ["scalebus.mqtt/kick", {"action":"clients/kick","subject":["clientId"],"isBare":true}],
+  ["scalebus.mqtt/rebalance", {"action":"clients/rebalance","subject":[]}],
   ["scalebus.mqtt/removeRetained", {"action":"retained/remove","subject":["filter"],"isBare":true}],
   ["scalebus.mutes/mute", {"action":"alarms/mute","subject":["rule","device","product","label"]}],
   ["scalebus.mutes/unmute", {"action":"alarms/unmute","subject":["id"]}],

@@ -3,7 +3,7 @@ import { OverloadQueue, standingMs } from '../../../core/collections/overload-qu
 import { remoteToSource } from '../../../core/ip-range.js';
 import { Alarm } from '../../../core/time/alarm.js';
 import type { Concern } from '../../../host/concerns.js';
-import { LoginLimit } from '../machine/login-limit.js';
+import { limitMin, LoginLimit } from '../machine/login-limit.js';
 
 /** A client whose CONNECT has arrived. A silent connection is none, so it takes no place. */
 export interface PendingLogin {
@@ -19,6 +19,8 @@ const probeMs = 250;
 const fewPerSource = 4;
 /** After this time without a waiting login, the measurements of the last overload are out of date. */
 const forgetMs = 10_000;
+/** Messages that wait longer than this show a backlog, which each new client would add to. */
+const messageWaitMsMax = 2000;
 
 /** Admission control: begins only as many logins as the cluster finishes in time. See docs/decisions/0130-admission-control.md. */
 export class LoginQueue {
@@ -37,6 +39,9 @@ export class LoginQueue {
   #quickMs = -Infinity;
   #probedMs = -Infinity;
   #lastDurationMs = 0;
+  /** A moving average, so that one slow message changes little. */
+  #messageWaitMs = 0;
+  #backlogUntilMs = -Infinity;
   #isTurnOfFew = false;
 
   /** The owner closes a connection that is not admitted within `timeoutMs`. */
@@ -72,7 +77,7 @@ export class LoginQueue {
     const now = this.#clock.now();
     if (this.waitingCount === 0) {
       if (now - this.#waitedMs > forgetMs) [this.#limit, this.#waitedMs] = [new LoginLimit(), Infinity];
-      if (this.#running.size < this.#limit.limit) return this.#begin(login);
+      if (this.#hasPlace) return this.#begin(login);
     }
     (this.#countWaiting(login, 1) > fewPerSource ? this.#ofMany : this.#ofFew).add(login, now);
     this.#plan();
@@ -91,9 +96,16 @@ export class LoginQueue {
     const now = this.#clock.now();
     if (isAdmitted && now < beganMs + this.#limit.overdueMs) this.#quickMs = Math.max(this.#quickMs, beganMs);
     if (isAdmitted) this.#lastDurationMs = now - beganMs;
-    if (this.waitingCount === 0) this.#limit.pause();
+    if (this.waitingCount === 0 || now < this.#backlogUntilMs) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);
     this.#plan();
+  }
+
+  /** The message of a connected client has its outcome. Connected clients come first, so only a few logins run while their messages are late. */
+  noteMessage(cameAtMs: number): void {
+    const now = this.#clock.now();
+    this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / 32;
+    if (this.#messageWaitMs > messageWaitMsMax) this.#backlogUntilMs = now + messageWaitMsMax / 2;
   }
 
   /** The warning for `status` and the console, while logins queue up. */
@@ -103,6 +115,10 @@ export class LoginQueue {
     const remedy =
       'This passes by itself when a fleet reconnects. If it lasts, check the CPU load and any authentication server, or add nodes.';
     return [{ kind: 'at-risk', subject: 'MQTT logins', message, remedy }];
+  }
+
+  get #hasPlace(): boolean {
+    return this.#running.size < (this.#clock.now() < this.#backlogUntilMs ? limitMin : this.#limit.limit);
   }
 
   #begin(login: PendingLogin): void {
@@ -121,7 +137,7 @@ export class LoginQueue {
 
   #plan(): void {
     if (this.waitingCount === 0) return;
-    if (this.#running.size < this.#limit.limit) return this.#alarm.set(this.#clock.now());
+    if (this.#hasPlace) return this.#alarm.set(this.#clock.now());
     const [oldestMs = 0] = this.#running.values();
     this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
   }
@@ -147,7 +163,7 @@ export class LoginQueue {
       this.#running.delete(login);
     }
     this.#skipHopeless(now);
-    for (let count = 0; count < beginsPerTurn && this.#running.size < this.#limit.limit; count += 1) {
+    for (let count = 0; count < beginsPerTurn && this.#hasPlace; count += 1) {
       this.#isTurnOfFew = this.#ofMany.size === 0 || (this.#ofFew.size > 0 && !this.#isTurnOfFew);
       const login = (this.#isTurnOfFew ? this.#ofFew : this.#ofMany).take(now);
       if (login === undefined) break;

@@ -1,6 +1,7 @@
 /** A burst of this size never waits. */
 const initialLimit = 128;
-const limitMin = 16;
+/** Logins never stop, whatever is slow. */
+export const limitMin = 16;
 /** How much logins may delay each other. Less would shrink the batches in which they share their writes. */
 const queueingMs = 500;
 /** Clients commonly give up after 10 s, so a longer duration never counts as normal. */

@@ -6,13 +6,20 @@ export const devicesPerTurn = 32;
 /** Bytes that take as long to decode as the work on one device, if they are all small objects. */
 export const bytesPerDevice = 2000;
 
+/**
+ * Other work can make turns long. With a fixed count, the directory would then fall behind the logins and reports that need it, until its calls time
+ * out. So its budget grows with the time since its last one.
+ */
+const devicesPerMs = 4;
+const devicesPerTurnMax = 8 * devicesPerTurn;
+
 const hasCapacity = Promise.resolve();
 
 /** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
 export class WorkThrottle {
   readonly #clock: Clock;
   readonly #waiting = new Set<{ readonly devices: number; readonly resolve: () => void }>();
-  #used = 0;
+  #left = devicesPerTurn;
   #isScheduled = false;
 
   constructor(clock: Clock) {
@@ -21,8 +28,8 @@ export class WorkThrottle {
 
   /** Resolves when there is capacity for the work on this many devices, in the order of the calls. */
   take(devices: number): Promise<void> {
-    if (this.#waiting.size === 0 && this.#used < devicesPerTurn) {
-      this.#used += devices;
+    if (this.#waiting.size === 0 && this.#left > 0) {
+      this.#left -= devices;
       return hasCapacity;
     }
     return new Promise((resolve) => {
@@ -33,13 +40,13 @@ export class WorkThrottle {
 
   /** Counts work that is done already. */
   spend(devices: number): void {
-    this.#used += devices;
+    this.#left -= devices;
   }
 
   #proceed(): void {
     for (const work of this.#waiting) {
-      if (this.#used >= devicesPerTurn) return this.#schedule();
-      this.#used += work.devices;
+      if (this.#left <= 0) return this.#schedule();
+      this.#left -= work.devices;
       this.#waiting.delete(work);
       work.resolve();
     }
@@ -48,9 +55,11 @@ export class WorkThrottle {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#clock.setTimer(after(this.#clock.now(), 0.25), () => {
+    const spentAt = this.#clock.now();
+    this.#clock.setTimer(after(spentAt, 0.25), () => {
       this.#isScheduled = false;
-      this.#used = 0;
+      const earned = (this.#clock.now() - spentAt) * devicesPerMs;
+      this.#left = Math.min(Math.max(earned, devicesPerTurn), devicesPerTurnMax);
       this.#proceed();
     });
   }

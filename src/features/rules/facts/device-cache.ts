@@ -65,7 +65,8 @@ interface Reading {
   values: readonly LastValue[];
 }
 
-const readingsMax = 64;
+/** A fleet that connects brings hundreds of new devices a second, and a busy directory needs half a second for an answer. */
+const readingsMax = 256;
 /** A failed reading keeps its place this long, which limits the calls during an outage. */
 const failureMs = 100;
 /** A device that changes all the time is still judged. */
@@ -132,7 +133,7 @@ export class DeviceCache {
 
   /** Begins a reading that nobody waits for, unless many others wait. */
   prepare(name: string, needsValues: boolean): void {
-    if (this.#readings.has(name) || this.#turns.size > 16 * readingsMax) return;
+    if (this.#readings.has(name) || this.#turns.size > 4 * readingsMax) return;
     this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
       this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
     });
@@ -222,7 +223,7 @@ export class DeviceCache {
 
   /** Repairs leave half of the readings to events that wait. */
   #repairSome(): void {
-    while (this.#runningCount < readingsMax / 2) {
+    while (this.#runningCount < readingsMax / 8) {
       const name = this.#repairs.shift();
       if (name === undefined) return;
       const entry = this.#entries.get(name);
