@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
+import { readField } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.js';
@@ -132,11 +133,15 @@ for (const release of selectBuilds(recordedReleases)) {
             }
           }
           let owners: readonly (string | undefined)[] = [];
-          // A slot has no owner while it moves.
-          await eventually('each key has an owner', async () => {
-            owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
-            return !owners.includes(undefined);
-          });
+          // The first node begins with all slots, and a slot has no owner while it moves.
+          await eventually(
+            'each key has an owner',
+            async () => {
+              owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+              return !owners.includes(undefined) && new Set(owners).size === 2;
+            },
+            60_000,
+          );
           assert.deepEqual(new Set(owners), new Set(['a', 'b']));
         });
 
@@ -290,10 +295,20 @@ async function typeCommands(commandLine: Product, nodes: Product, folder: string
 
 /** A young cluster still copies its slots, and says so. Only the faster of two runs would print that. */
 async function awaitReplicas(plant: Plant, nodes: Product): Promise<void> {
-  await eventually('no replica is missing', async () => {
-    const { out } = await nodes.run('status', '--json', '--node', plant.b.address);
-    return !out.includes('lack an in-sync replica');
-  });
+  const ask = (...words: string[]) => nodes.run(...words, '--json', '--node', plant.b.address);
+  const isPlaced = async (): Promise<boolean> => {
+    const lines = (await ask('objects', 'ls')).out.split('\n').filter((text) => text.startsWith('{'));
+    const sum = (name: string): number =>
+      lines.reduce((all, text) => all + Number(readField(JSON.parse(text), name)), 0);
+    const isWhole = [sum('owned'), sum('copies')].every((count) => count === sum('slots') / 2);
+    return lines.length === 2 && isWhole && sum('moving') + sum('incomplete') === 0;
+  };
+  const isCopied = async (): Promise<boolean> => {
+    const { exitCode, out } = await ask('status');
+    return exitCode === 0 && !out.includes('lack an in-sync replica');
+  };
+  await eventually('each slot is at its place', isPlaced, 60_000);
+  await eventually('no replica is missing', isCopied, 60_000);
 }
 
 async function prepare(plant: Plant, { call, clusterAlarms, defineService }: Product): Promise<void> {

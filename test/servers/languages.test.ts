@@ -33,6 +33,8 @@ describe('the examples of languages.md, with a token and a service on another no
   });
 
   it('call by HTTP from Go', async function go() {
+    // A new machine first compiles the standard library.
+    this.timeout(620_000);
     skipWithout(this, ['go', 'version']);
     assert.equal((await shop.run('go', 'run', shop.save('price.go'))).stdout.trim(), price.trim());
   });

@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { z } from 'zod';
 import { call, type ClusterNode, createConsole, createNode, defineService } from '../../../src/index.js';
 import { readNamedBlock } from '../../docs/snippets.js';
+import { eventually } from '../../integration/process-fixture.js';
 import { joinTimeoutMs } from '../../patient-join.js';
 import { createProgram } from '../../../src/cli/commands.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
@@ -45,6 +46,10 @@ export async function startShop(): Promise<ShopCluster> {
   const front = createNode({ ...common, name: 'front', seeds: [back.address], joinTimeoutMs, rsocketAccounts: true });
   await front.start();
   await front.rpc.whenAvailable(shop);
+  await eventually('front reaches the registry', async () => {
+    const [read] = await Promise.allSettled([front.registry.get('/ready')]);
+    return read.status === 'fulfilled';
+  });
   const server = createConsole(front, { listen: '127.0.0.1:0' });
   await server.start();
   const token = await createToken(server.url);
@@ -60,7 +65,7 @@ export async function startShop(): Promise<ShopCluster> {
     },
     run: (program, ...args) => {
       const env = { ...process.env, SCALEBUS_TOKEN: token, no_proxy: '127.0.0.1' };
-      return promisify(execFile)(program, args, { cwd: folder, env, timeout: 280_000 });
+      return promisify(execFile)(program, args, { cwd: folder, env, timeout: 600_000 });
     },
     stop: async () => {
       for (const part of [server, front, back]) await part.stop();
