@@ -22,6 +22,10 @@ export class HandlerQueue {
     this.#scheduler = new ClientScheduler(clock);
   }
 
+  get size(): number {
+    return this.#size;
+  }
+
   /** Starts a call with one answer, now or later. Built-in services never wait: they carry replication, and rely on the order of a link. */
   start(call: ServedCall, input: unknown): void {
     if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);

@@ -323,7 +323,9 @@ export class RpcServer {
     // The caller of a one-way method would not learn of a refusal.
     const isDrained = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isDrained) return new ClusterError('not-executed', 'this node is stopping');
-    if (this.#deps.shared.active.size >= this.#limits.servedMax) {
+    const excess = this.#deps.shared.active.size - this.#limits.servedMax;
+    // The calls that wait for CPU time must not lock out replication.
+    if (excess >= 0 && (excess >= this.#handlers.size || !isSystemService(route.service))) {
       return new ClusterError('overloaded', `${this.#limits.servedMax} calls are served already`);
     }
     if (head.depth > this.#limits.depthMax) {
