@@ -110,8 +110,8 @@ export const brokerLimits = fields({
   confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
   /** With `confirm: handled`: how long a message of MQTT 3.1.1 gets no acknowledgement while a handler fails for it, or it cannot be retained. Then it is given up and logged. */
   resendMaxMs: duration({ usual: '10m', least: 0 }),
-  /** Time that a shutdown may take to move the clients to other nodes. Unless it is set, that is 20 s, or 2 s if only the broker stops. */
-  moveClientsMs: duration({ most: '1m' }),
+  /** Time that a shutdown may take to move the clients to other nodes. A large fleet needs 20 s or more, if the process manager waits that long. */
+  moveClientsMs: duration({ usual: '2s', most: '1m' }),
 });
 
 /** Limits of a broker. Limits of a session count for each client. */

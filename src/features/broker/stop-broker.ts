@@ -35,7 +35,7 @@ async function moveClients(
   { clock, limits, reports, unfinished }: BrokerContext,
   mover: ClientMover,
 ): Promise<void> {
-  const stepsMs = Math.min(limits.moveClientsMs ?? usualMs, stepsMsMax);
+  const stepsMs = Math.min(limits.moveClientsMs, stepsMsMax);
   const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, stepsMs / stepMs)));
   const staying = new Set<ConnectedClient>();
   const close = (client: ConnectedClient): void => {
@@ -60,7 +60,6 @@ async function moveClients(
   unfinished.clear();
 }
 
-const usualMs = 2000;
 const stepsMsMax = 10_000;
 const stepMs = 100;
 const stepClientsMin = 50;

@@ -36,12 +36,27 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
   } finally {
     own.delete(claim);
   }
-  const leftMs = untilMs - clock.now();
-  const moving = leftMs > 0 ? [...evacuationsOf(node)].flatMap((evacuate) => evacuate(leftMs) ?? []) : [];
-  // The stop waits for the same work, and reports its failure.
-  if (moving.length > 0) await endsInTime(clock, leftMs, Promise.allSettled(moving));
+  await moveClients(node, untilMs);
   logger.info('this node is drained, and stops');
   node.stop().catch((error: unknown) => logger.error('the node stopped with an error', { error }));
+}
+
+/** The move can take minutes, in which another node may fail. So a quarter of the time is left for a second look at the cluster. */
+async function moveClients(node: HostNode, untilMs: number): Promise<void> {
+  const { clock, logger } = node.parts;
+  const moveMs = 0.75 * (untilMs - clock.now());
+  const moving = moveMs > 0 ? [...evacuationsOf(node)].flatMap((evacuate) => evacuate(moveMs) ?? []) : [];
+  if (moving.length === 0) return;
+  // The stop waits for the same work, and reports its failure.
+  await endsInTime(clock, moveMs, Promise.allSettled(moving));
+  try {
+    await awaitTurn(node, Math.max(0, untilMs - clock.now()), () => undefined, undefined);
+  } catch (error) {
+    logger.warn('this node keeps its data but takes no MQTT clients: drain it again when the cluster is whole', {
+      error,
+    });
+    throw error;
+  }
 }
 
 /** A node says that it is next, and then asks the others again. So of two nodes at least one sees the other, and the later name gives way. */

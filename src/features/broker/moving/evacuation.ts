@@ -6,8 +6,6 @@ import { moveStepMs, readLoads } from './broker-loads.js';
 
 /** Any cluster admits so many at once. They stay until the broker stops. */
 const fewClients = 200;
-/** Leaves a third of the 30 s that Kubernetes gives a pod by default. */
-const usualMs = 20_000;
 
 /** Moves the clients of a node that is about to stop, while all its parts still serve those that remain. See docs/decisions/0140-moving-clients.md. */
 export class Evacuation {
@@ -30,7 +28,7 @@ export class Evacuation {
   /** See `Evacuate`. */
   run(extraMs: number): Promise<void> | undefined {
     const { clients, limits } = this.#broker;
-    const untilMs = this.#node.parts.clock.now() + extraMs + (limits.moveClientsMs ?? usualMs);
+    const untilMs = this.#node.parts.clock.now() + extraMs + limits.moveClientsMs;
     this.#untilMs = Math.min(this.#untilMs, untilMs);
     if (clients.size > fewClients) this.#running ??= this.#run();
     return this.#running;
@@ -48,7 +46,7 @@ export class Evacuation {
       const leftMs = this.#untilMs - clock.now();
       if (to.length === 0 || leftMs <= 0) return;
       const count = pace.take(clock.now(), pressure, (1000 * clients.size) / (leftMs + moveStepMs));
-      if (mover.move({ count, to, withWills: true }, 'stop') < count) return;
+      mover.move({ count, to, withWills: true }, 'stop');
       await sleep(clock, Math.min(moveStepMs, leftMs));
     }
   }

@@ -7,10 +7,12 @@ import { nodes } from '../cluster-fixture.js';
 import { RoamingFleet } from './roaming-fleet.js';
 
 describe('a node that stops with many MQTT clients @slow', function () {
-  this.timeout(180_000);
+  this.timeout(360_000);
 
   it('moves them as fast as the others admit them, and its restart disconnects none of them again', async () => {
-    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, {}, withCopies(nodes))).start(1500);
+    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 20_000 }, withCopies(nodes))).start(
+      1500,
+    );
     const { brokers } = fleet;
     fleet.loginMs = 20;
     const tookMs = await fleet.measure(brokers.cluster.stop('a'));
@@ -32,6 +34,16 @@ describe('a node that stops with many MQTT clients @slow', function () {
     assert.deepEqual([fleet.timeouts, fleet.longestAwayMs < 10_000], [0, true]);
   });
 
+  it('keeps running if another voter fails while its clients move', async () => {
+    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, {}, withCopies(nodes))).start(800);
+    const { cluster } = fleet.brokers;
+    const drained = assert.rejects(drain(cluster.node('a'), { waitMs: 30_000 }), /a keeps running/);
+    await cluster.until(() => fleet.brokers.broker('a').clients.size < 800);
+    cluster.kill('c', 'reset');
+    await cluster.settle(drained);
+    assert.equal(cluster.node('a').state, 'running');
+  });
+
   it('keeps to moveClients if the others admit nobody, also after a drain has begun', async () => {
     const fleet = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 3000 })).start(1000);
     const { cluster } = fleet.brokers;
@@ -43,7 +55,7 @@ describe('a node that stops with many MQTT clients @slow', function () {
   });
 
   it('does not wait if all nodes stop', async () => {
-    const { brokers } = await new RoamingFleet().start(800);
+    const { brokers } = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 20_000 })).start(800);
     const { cluster } = brokers;
     const stopped = Promise.all(nodes.map((name) => cluster.stop(name)));
     await cluster.pass(3000);

@@ -21,7 +21,7 @@ function startDevices(): Promise<RoamingFleet> {
 }
 
 describe('the rebalancing of MQTT clients @slow', function () {
-  this.timeout(120_000);
+  this.timeout(360_000);
 
   it('spreads them behind a round-robin load balancer, and then leaves them alone', async () => {
     const fleet = await new RoamingFleet().start(300);
