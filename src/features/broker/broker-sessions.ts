@@ -103,7 +103,7 @@ export class BrokerSessions {
     });
   }
 
-  /** Another node has a connection of this client id. Only an attempt whose client still waits may end that one. */
+  /** This client id has a connection already. Only an attempt whose client still waits may end that one. */
   async #takeOver(connection: Connection, wish: SessionWish, onOpened: OnOpened): Promise<void> {
     const { cluster, clock } = this.#deps;
     const { opening } = connection;
@@ -307,7 +307,7 @@ function toWillRecord(will: WillFields, publisher: string): WillRecord {
 
 /** The end of a connection is read some turns of the event loop after its CONNECT, even if both arrived long ago. */
 const hangUpTurns = 4;
-/** A closed connection that lasts longer has sent messages behind its CONNECT, which need the session. */
+/** Limits that wait on a node whose turns are long. */
 const hangUpMsMax = 2000;
 
 /** A client on a bad network replaces its own dead connection now and then. More takeovers in the period point to two clients with one id. */

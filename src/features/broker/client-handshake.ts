@@ -302,7 +302,7 @@ export class ClientHandshake implements PacketHandlers {
       receiveMax,
       remote: connection.remote,
       asked,
-      isClosing: () => connection.wasClosedByPeer === true,
+      isClosing: () => connection.wasClosedByPeer === true && !connection.hasBacklog,
     };
     this.#abandon = context.openSession(client, wish, (opened) => {
       this.#endLogin(typeof opened !== 'number');

@@ -359,6 +359,7 @@ export class IncomingMessages {
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
     this.#deps.context.waiting.count += 1;
+    this.#deps.context.logins.noteArrival(answer.cameAt);
     if (answer.qos === 0) this.#hold();
     else if (this.#pending === undefined) this.#pending = [answer];
     else this.#pending.push(answer);
@@ -386,7 +387,7 @@ export class IncomingMessages {
   #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
     this.#deps.context.waiting.count -= answers.length;
     const cameAt = answers[0]?.cameAt;
-    if (cameAt !== undefined) this.#deps.context.logins.noteMessage(cameAt);
+    if (cameAt !== undefined) this.#deps.context.logins.noteOutcome(cameAt);
     if (this.#awaited?.answers === answers) this.#awaited = undefined;
     for (const answer of answers) {
       answer.code = code;
@@ -461,6 +462,7 @@ interface PendingAnswer {
 }
 
 interface AwaitedAnswer extends PendingAnswer {
+  readonly cameAt: MonotonicMs;
   readonly topic: string;
   readonly retain: boolean;
   /** The message was not for the gateway. */

@@ -5,8 +5,8 @@ import { readField } from '../../core/errors.js';
 
 /** With turns of 30 ms, these accept a thousand connections a second. */
 const socketCount = 32;
-/** A port that has had fewer connections serves no fleet. */
-const fleetConnections = 200;
+/** The others open early, because what has queued up at the first socket stays there. */
+const fleetConnections = 20;
 
 /** Says whether the system can spread the connections of a port over several sockets. Node.js has `reusePort` since 22.12 and 23.1. */
 export function canReusePort(): boolean {
@@ -29,18 +29,15 @@ export class PortSockets {
 
   /** Makes the server listen. Rejects if the port is in use. */
   async listen(local: Address, backlog: number): Promise<void> {
-    const options = {
-      host: local.host,
-      port: local.port,
-      ...(await checkPort(local)),
-      backlog,
-      exclusive: true,
-      reusePort: true,
-    };
+    // Some sandboxes refuse the option.
+    const [reused] = await Promise.allSettled([tryPort({ host: local.host, port: 0, reusePort: true })]);
+    // With `reusePort` alone, a second node on the same port would silently take half of the clients.
+    const address = await tryPort({ host: local.host, port: local.port });
+    const options = { ...address, backlog, exclusive: true, reusePort: reused.status === 'fulfilled' };
     let count = 0;
     this.#server.listen(options).on('connection', () => {
       count += 1;
-      if (count === fleetConnections && this.#server.listening) this.#addSockets(options);
+      if (count === fleetConnections && options.reusePort && this.#server.listening) this.#addSockets(options);
     });
   }
 
@@ -58,11 +55,11 @@ export class PortSockets {
   }
 }
 
-/** With `reusePort` alone, a second node on the same port would silently take half of the clients. Resolves with the numeric address. */
-async function checkPort({ host, port }: Address): Promise<Address | undefined> {
-  const probe = createServer().listen({ host, port, exclusive: true });
+/** Listens for a moment. Resolves with the numeric address, for which a later `listen` needs no lookup. */
+async function tryPort(options: ListenOptions & Address): Promise<Address> {
+  const probe = createServer().listen({ ...options, exclusive: true });
   await once(probe, 'listening');
   const bound = probe.address();
   probe.close();
-  return bound === null || typeof bound === 'string' ? undefined : { host: bound.address, port: bound.port };
+  return bound === null || typeof bound === 'string' ? options : { host: bound.address, port: bound.port };
 }

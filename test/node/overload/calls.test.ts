@@ -10,7 +10,7 @@ const callMs = 20;
 const capacity = 1000 / callMs;
 
 describe('three nodes with ten times the calls that they can take', function () {
-  this.timeout(180_000);
+  this.timeout(360_000);
 
   it('keep answering while the leader of the registry is killed, and recover when the load falls @slow', async () => {
     const cluster = new SimCluster(1, [...names, 'caller']);

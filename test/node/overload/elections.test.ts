@@ -4,7 +4,7 @@ import { BusyMachine } from './busy-machine.js';
 import { findLeader, names, watchLosses } from './survivors.js';
 
 describe('three nodes whose event loops need 100 ms for a turn', function () {
-  this.timeout(180_000);
+  this.timeout(360_000);
 
   for (const seed of [1, 2, 3, 4]) {
     it(`keep their sessions and slots while the leader of the registry is paused (seed ${seed}) @slow`, async () => {

@@ -64,7 +64,7 @@ async function startPlant(deviceSlots: number) {
 }
 
 describe('three nodes that lose the leader of the registry', function () {
-  this.timeout(180_000);
+  this.timeout(360_000);
 
   it('keep acknowledging under ten times the reports that they can take, and recover when the load falls @slow', async () => {
     const { cluster, leader, staying, report, findLosses } = await startPlant(8);

@@ -11,7 +11,7 @@ export interface PendingLogin {
   readonly begin: () => void;
 }
 
-/** Keeps a turn of the event loop short, because Node accepts only one connection in each. */
+/** Keeps a turn of the event loop short. */
 const beginsPerTurn = 64;
 /** While the oldest login is overdue, it loses its place this often. The next login then shows whether it is stuck, or all are slow. */
 const probeMs = 250;
@@ -20,7 +20,9 @@ const fewPerSource = 4;
 /** After this time without a waiting login, the measurements of the last overload are out of date. */
 const forgetMs = 10_000;
 /** Messages that wait longer than this show a backlog, which each new client would add to. */
-const messageWaitMsMax = 2000;
+const messageWaitMsMax = 1500;
+/** It takes about this many late messages to show it. */
+const messageSample = 32;
 
 /** Admission control: begins only as many logins as the cluster finishes in time. See docs/decisions/0130-admission-control.md. */
 export class LoginQueue {
@@ -42,6 +44,9 @@ export class LoginQueue {
   /** A moving average, so that one slow message changes little. */
   #messageWaitMs = 0;
   #backlogUntilMs = -Infinity;
+  /** The messages since the last outcome, and when the first of them came. */
+  #unansweredCount = 0;
+  #unansweredSinceMs = 0;
   #isTurnOfFew = false;
 
   /** The owner closes a connection that is not admitted within `timeoutMs`. */
@@ -101,10 +106,19 @@ export class LoginQueue {
     this.#plan();
   }
 
+  /** The message of a connected client begins to wait. In a stall no message ends, so only this shows the backlog. */
+  noteArrival(nowMs: number): void {
+    if (this.#unansweredCount === 0) this.#unansweredSinceMs = nowMs;
+    this.#unansweredCount += 1;
+    const isStalled = this.#unansweredCount > messageSample && nowMs - this.#unansweredSinceMs > messageWaitMsMax;
+    if (isStalled) this.#backlogUntilMs = nowMs + messageWaitMsMax / 2;
+  }
+
   /** The message of a connected client has its outcome. Connected clients come first, so only a few logins run while their messages are late. */
-  noteMessage(cameAtMs: number): void {
+  noteOutcome(cameAtMs: number): void {
     const now = this.#clock.now();
-    this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / 32;
+    this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / messageSample;
+    this.#unansweredCount = 0;
     if (this.#messageWaitMs > messageWaitMsMax) this.#backlogUntilMs = now + messageWaitMsMax / 2;
   }
 

@@ -46,6 +46,25 @@ class Rig {
 }
 
 describe('the queue of logins', () => {
+  it('begins only a few while the messages of connected clients are late, and more afterwards', () => {
+    const rig = new Rig();
+    for (let count = 0; count < 100; count += 1) rig.queue.noteOutcome(rig.clock.now() - 5000);
+    for (let count = 0; count < 100; count += 1) rig.connect(undefined, true);
+    assert.equal(rig.begunCount, 16);
+    rig.clock.run(1500);
+    assert.equal(rig.begunCount, 100);
+  });
+
+  it('begins only a few while no message of connected clients ends', () => {
+    const rig = new Rig();
+    for (let count = 0; count < 100; count += 1) {
+      rig.queue.noteArrival(rig.clock.now());
+      rig.clock.run(20);
+    }
+    for (let count = 0; count < 100; count += 1) rig.connect(undefined, true);
+    assert.equal(rig.begunCount, 16);
+  });
+
   it('begins the logins of an idle node at once, without a timer', () => {
     const clock = new Simulator({ seed: 1 });
     const queue = new LoginQueue(clock);

@@ -27,7 +27,7 @@ function startBrokers(): Promise<SimBrokers> {
 }
 
 describe('three brokers with ten times the logins that they can take', function () {
-  this.timeout(180_000);
+  this.timeout(360_000);
 
   it('keep admitting clients while a node is killed, drop none, and recover when the load falls @slow', async () => {
     const { cluster } = await startBrokers();

@@ -227,11 +227,10 @@ export class SlotClients {
   }
 
   /** The client may have given this attempt up long ago, and the recorded connection may be its next one. */
-  #findRival({ clientId, connection: { id, node } }: OpenCommand): number | undefined {
+  #findRival({ clientId, connection: { id } }: OpenCommand): number | undefined {
     const record = this.all.get(clientId)?.record;
     if (record?.state !== 'connected' || !id.endsWith(tentativeMark)) return undefined;
-    const other = record.connection.node;
-    return other !== node && this.#journal.host.isBroker(other) ? codes.takenOver : undefined;
+    return this.#journal.host.isBroker(record.connection.node) ? codes.takenOver : undefined;
   }
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
