@@ -80,8 +80,8 @@ describe('the reference installation, under load', function production() {
   });
 
   it('rebalances the clients after the restarts', async () => {
-    // Where the clients reconnect is their choice, so the outcome varies.
-    const printed = await machines.type(guideBlock('rebalance'));
+    // So few clients are always within the tolerance. The simulator tests their move.
+    const printed = await machines.type(`${guideBlock('rebalance').trim()} --wait 1m`);
     assert.deepEqual(printed.match(/^\w+(?= {2}\d+ -> \d+ clients$)/gm), firstNodes);
     await installation.checkNothingLost();
   });

@@ -58,11 +58,11 @@ export const tokenOperations = [
 
 /** The rights of a token that its maker certainly lacks, such as `call shop`. They are no error, because the maker may get them later. */
 function listMissingRights({ principal, tenant }: Caller, rights: StoredToken['rights']): string[] {
-  return tokenActions.flatMap((action) => {
-    // A pattern may be granted in part, and the names of a tenant are translated first.
-    const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
-    return (rights?.[action] ?? [])
+  // A pattern may be granted in part, and the names of a tenant are translated first.
+  const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
+  return tokenActions.flatMap((action) =>
+    (rights?.[action] ?? [])
       .filter((name) => !principal.hasAny(action) || (isLiteral(name) && !principal.allows(action, name)))
-      .map((name) => `${action} ${name}`);
-  });
+      .map((name) => `${action} ${name}`),
+  );
 }

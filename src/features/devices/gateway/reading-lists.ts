@@ -39,20 +39,20 @@ function isReadingList(items: readonly DecodedItem[]): items is readonly Report[
 
 /** False if a reading has no usable time, since it then counts at its arrival. */
 function isNewestFirst(reports: readonly Report[], products: Products | undefined, nowMs: number): boolean {
-  let isLocal = false;
+  let localCount = 0;
   // The order needs no offsets, which are slow to find.
   const fromLocal = (clockMs: number): number => {
-    isLocal = true;
+    localCount += 1;
     return clockMs;
   };
   let lastMs: number | undefined;
   let stepsBack = 0;
   for (const { device, properties, timeMs: count } of reports) {
     const timeMs = findEpochMs(products?.find(device.product)?.findTime?.(properties, fromLocal) ?? count ?? 0);
-    if (timeMs === undefined || (!isLocal && timeMs > nowMs + skewMsMax)) return false;
+    if (timeMs === undefined || (localCount === 0 && timeMs > nowMs + skewMsMax)) return false;
     stepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
     lastMs = timeMs;
   }
   // Local times go back once in autumn.
-  return stepsBack > (isLocal ? 1 : 0);
+  return stepsBack > (localCount > 0 ? 1 : 0);
 }

@@ -128,8 +128,9 @@ export class TimeReader {
     }
     const { clockMs, offsetMs } = written;
     if (offsetMs !== undefined) return { timesMs: [clockMs - offsetMs] };
-    if (abbreviation !== undefined)
+    if (abbreviation !== undefined) {
       return { timesMs: [toAbbreviatedTime(clockMs, abbreviation, this.#zone?.offsetAt)] };
+    }
     if (this.#zone === undefined) {
       throw invalid(`${text} names no time zone: give --zone, such as UTC or Europe/Berlin`);
     }

@@ -221,7 +221,7 @@ export class DeviceCache {
     this.#repairSome();
   }
 
-  /** Repairs leave half of the readings to events that wait. */
+  /** Repairs leave most of the readings to events that wait. */
   #repairSome(): void {
     while (this.#runningCount < readingsMax / 8) {
       const name = this.#repairs.shift();

@@ -79,8 +79,9 @@ describe('a receiver', () => {
     );
     const { bus, parts } = site.plant.node('a');
     const nowMs = Math.floor(parts.clock.wallMs());
-    for (let at = 0; at < 40; at += 1)
+    for (let at = 0; at < 40; at += 1) {
       bus.publish('/air/k', { timeMs: nowMs - (39 - at) * 300_000, high: at % 10 > 3 });
+    }
     await site.plant.pass(15_000);
     await site.send('/air/k', { timeMs: nowMs + 15_000, high: false }, 65_000);
     assert.deepEqual(
