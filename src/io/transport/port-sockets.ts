@@ -56,7 +56,7 @@ export class PortSockets {
 }
 
 /** Listens for a moment. Resolves with the numeric address, for which a later `listen` needs no lookup. */
-async function tryPort(options: ListenOptions & Address): Promise<Address> {
+async function tryPort(options: Address & { readonly reusePort?: boolean }): Promise<Address> {
   const probe = createServer().listen({ ...options, exclusive: true });
   await once(probe, 'listening');
   const bound = probe.address();
