@@ -139,8 +139,10 @@ describe('the pages of a site and of its devices in Chromium', function inChromi
     const [titles, newest, before] = await readings.allInnerTexts();
     assert.match(`${titles} ${newest} ${before}`, /Temperature \(°C\).*91.*1,600/is);
     await page.getByRole('application', { name: /Temperature \(°C\)/ }).waitFor();
+    await page.getByRole('application', { name: /Energy \(kWh\)/ }).waitFor();
+    await tab.see('limit 85');
     const cards = await page.locator('main h2').allInnerTexts();
-    assert.deepEqual(cards.slice(0, 2), ['Cellar', 'Energy (kWh)']);
+    assert.deepEqual(cards.slice(0, 3), ['Cellar', 'Temperature (°C)', 'Energy (kWh)']);
     assert.doesNotMatch(await page.innerText('main'), /\bCel\b/);
     await tab.look('site-device');
     await tab.lookOnPhone('site-device');
