@@ -24,7 +24,7 @@ export interface UpstreamParts extends StoppageParts {
   readonly metrics: EdgeMetrics;
 }
 
-const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
+const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 /** How often an edge that has nothing to send asks whether the hub still has everything. */
 const idleCheckMs = 60_000;
 
