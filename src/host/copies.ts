@@ -19,3 +19,9 @@ export function copiesOf(node: Pick<HostNode, 'parts'>): Copies | undefined {
   const copies = copiesOptionOf(node);
   return copies === 1 ? undefined : copies;
 }
+
+/** The option `lingerMax` of a node. */
+export function lingerMaxMsOf(node: Pick<HostNode, 'parts'>): number {
+  const lingerMaxMs = readField(hostOf(node).options, 'lingerMaxMs');
+  return typeof lingerMaxMs === 'number' ? lingerMaxMs : 0;
+}

@@ -17,6 +17,7 @@ const featureOptions: Readonly<Record<FeatureOption, true>> = {
   data: true,
   storage: true,
   copies: true,
+  lingerMaxMs: true,
   history: true,
   files: true,
   rsocketAccounts: true,

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
+import { every } from '../../src/core/time/every.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
+import type { NodeOptions } from '../../src/node/options/node-options.js';
+import { beatMs } from '../../src/state/sinks/beat.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -13,6 +16,7 @@ name: boiler
 properties:
   temperature: { type: number, unit: Cel, min: -40, max: 150 }
   n: { type: integer }
+commands: { open: {} }
 ---
 kind: rule
 name: hot
@@ -29,8 +33,8 @@ const deviceCount = 500;
 const hotEvery = 50;
 const gapMs = 2;
 
-async function startPlant(): Promise<SimCluster> {
-  const brokers = new SimBrokers(1, names, {}, withCopies(names));
+async function startPlant(options: NodeOptions = {}): Promise<SimCluster> {
+  const brokers = new SimBrokers(1, names, {}, { ...withCopies(names), ...options });
   const { cluster } = brokers;
   cluster.deviceSlots = 1024;
   const fleet = new SimFleet(cluster);
@@ -79,8 +83,8 @@ function count(cluster: SimCluster): readonly [writes: number, syncs: number] {
 describe('three nodes with copies, brokers, devices, an alarm rule and a stream', function () {
   this.timeout(180_000);
 
-  it('need few writes and syncs for a report at 500 a second, of which 2 % have an active alarm @slow', async () => {
-    const cluster = await startPlant();
+  it('need few writes and syncs for a report at 500 a second without linger, of which 2 % have an active alarm @slow', async () => {
+    const cluster = await startPlant({ lingerMaxMs: 0 });
     const report = await connectBoilers(cluster);
     await report(2);
     const [before, rounds] = [count(cluster), 4];
@@ -96,5 +100,118 @@ describe('three nodes with copies, brokers, devices, an alarm rule and a stream'
     const { next } = await cluster.settle(stream.info());
     const { alarms } = await cluster.settle(clusterAlarms(node).list({ rule: 'hot' }));
     assert.deepEqual([next, alarms.length], [1 + (2 + rounds) * deviceCount, deviceCount / hotEvery]);
+  });
+});
+
+/** Returns the simulated time that the work takes. */
+async function time(cluster: SimCluster, isDone: () => boolean): Promise<number> {
+  const startMs = cluster.simulator.now();
+  while (!isDone() && cluster.simulator.now() - startMs < 5000) await cluster.pass(1);
+  return cluster.simulator.now() - startMs;
+}
+
+describe('the same nodes with a fleet of slow devices, at 167 reports a second @slow', function () {
+  this.timeout(180_000);
+  let cluster: SimCluster;
+
+  const connect = async (clientId: string): Promise<SimMqttClient> => {
+    const client = new SimMqttClient(cluster, { clientId, clean: true });
+    client.connect('a');
+    await cluster.until(() => client.state === 'connected');
+    return client;
+  };
+  const report = (client: SimMqttClient, topic = `boiler/${client.clientId}/report`): Promise<number> => {
+    client.publish(topic, '{"temperature":20}', 1);
+    return time(cluster, () => client.openCount === 0);
+  };
+  /** Ends just after a batch, when each client has been quiet for a while. */
+  const rest = (): Promise<unknown> => cluster.pass(1220 - (cluster.simulator.wallMs() % 200));
+
+  before(async () => {
+    cluster = await startPlant();
+    const clients = Array.from(
+      { length: 300 },
+      (_, at) => new SimMqttClient(cluster, { clientId: `b${at}`, clean: true }),
+    );
+    for (const [at, client] of clients.entries()) client.connect(names[at % names.length] ?? '');
+    await cluster.until(() => clients.every(({ state }) => state === 'connected'));
+    let sent = 0;
+    every(cluster.network.machine('clients').clock, 6, () => {
+      const at = (sent += 1) % clients.length;
+      clients[at]?.publish(`boiler/b${at}/report`, '{"temperature":20}', 1);
+    });
+    await cluster.pass(6000);
+  });
+
+  it('need few writes and syncs for a report', async () => {
+    const before = count(cluster);
+    await cluster.pass(6000);
+    const [all = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / 1000);
+    // Without linger, they are 8.9 and 4.1.
+    assert.ok(all - 2 < 1.9 && syncs < 0.33, `${all - 2} writes to peers and ${syncs} syncs for a report`);
+  });
+
+  it('delay the acknowledgement of a quiet device, but not a live subscriber on another node', async () => {
+    const client = await connect('quiet');
+    await report(client);
+    const heardMs: number[] = [];
+    cluster
+      .node('b')
+      .bus.subscribe('/device/boiler/quiet/message/**', () => void heardMs.push(cluster.simulator.now()));
+    await rest();
+    const startMs = cluster.simulator.now();
+    const waitMs = await report(client);
+    assert.ok(waitMs > 150 && waitMs < 220, `${waitMs} ms for the acknowledgement`);
+    assert.deepEqual(
+      heardMs.map((atMs) => atMs - startMs < beatMs + 5),
+      [true],
+    );
+  });
+
+  it('treat a message on a plain MQTT topic like a report', async () => {
+    await cluster.settle(cluster.node('a').streams.define('raw', { topics: ['/mqtt/raw'] }));
+    const client = await connect('raw');
+    await rest();
+    assert.deepEqual([(await report(client, 'raw')) > 150, (await report(client, 'raw')) < 2 * beatMs], [true, true]);
+  });
+
+  it('keep the rate of a sender that waits for each acknowledgement, from its connect on', async () => {
+    await rest();
+    const client = await connect('fast');
+    const waitsMs: number[] = [];
+    while (waitsMs.length < 50) waitsMs.push(await report(client));
+    assert.ok(
+      Math.max(...waitsMs) < 3 * beatMs && waitsMs.reduce((sum, one) => sum + one) < 50 * beatMs,
+      waitsMs.join(),
+    );
+  });
+
+  it('go on collecting reports on the other nodes beside a fast sender', async () => {
+    const [fast, slow] = [await connect('paced'), await connect('slow')];
+    slow.connect('b');
+    const stop = every(cluster.network.machine('clients').clock, beatMs, () =>
+      fast.publish('boiler/paced/report', '{"temperature":20}', 1),
+    );
+    await rest();
+    await report(slow);
+    await rest();
+    const waitMs = await report(slow);
+    stop();
+    assert.ok(waitMs > 150, `${waitMs} ms`);
+  });
+
+  it('acknowledge at once when the device gets a command, because it may block until then', async () => {
+    const client = await connect('valve');
+    client.subscribe(['boiler/valve/command/#'], 1);
+    await report(client);
+    await rest();
+    client.publish('boiler/valve/report', '{"temperature":20}', 1);
+    await cluster.pass(5);
+    const unanswered = assert.rejects(
+      cluster.node('b').devices.command('boiler/valve', 'open', {}, { timeoutMs: 500 }),
+    );
+    const waitMs = await time(cluster, () => client.openCount === 0 && client.messages.length > 0);
+    await cluster.settle(unanswered);
+    assert.ok(waitMs < 3 * beatMs, `${waitMs} ms`);
   });
 });

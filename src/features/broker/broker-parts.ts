@@ -68,6 +68,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     events,
     unheard:
       audience && new UnheardTopics({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
+    pace: deps.durablePublisher?.pace,
     awaitsJobs: deps.durablePublisher !== undefined,
     observer: {
       onDelivery: () => undefined,

@@ -133,6 +133,8 @@ export class BrokerSessions {
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
     const opening = this.#byId.get(entry.connection)?.opening;
     if (opening === undefined) return;
+    // Its will must not overtake its last messages.
+    this.#deps.pace?.hurry(opening.clientId);
     this.#close(opening, entry.session.expiryMs, keepsWill);
     entry.end();
     entry.announce();
@@ -274,6 +276,8 @@ export class BrokerSessions {
     if (answer.kind === 'opened') {
       const entry = resumed ?? new SessionEntry(this.#deps, opening, client, answer);
       connection.entry = entry;
+      // A client that connects for each message is waiting for its acknowledgement.
+      this.#deps.pace?.hurry(opening.clientId);
       this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {

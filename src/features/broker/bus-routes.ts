@@ -131,10 +131,13 @@ export class BusRoutes {
         message.qos > 0 &&
         (confirm === 'handled' || durablePublisher.isNeeded(busTopic))
       ) {
-        const withId = id === undefined ? options : { ...withMessageId(options, id, message.publisher), id };
+        const own =
+          id === undefined
+            ? { lingers: durablePublisher.pace?.mayLinger(message.publisher), ...options }
+            : { ...withMessageId(options, id, message.publisher), id };
         return this.#keep(
           message,
-          durablePublisher.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }),
+          durablePublisher.keep(busTopic, message.payload, { ...own, level: confirm, waitMs }),
         );
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);

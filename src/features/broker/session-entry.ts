@@ -1,5 +1,6 @@
 import { after, type Clock } from '../../core/clock.js';
 import { Delivery } from './machine/delivery.js';
+import type { SenderPace } from '../../state/sinks/api.js';
 import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
@@ -44,6 +45,7 @@ export interface SessionDeps {
   readonly unheard: UnheardTopics | undefined;
   /** The acknowledgement of a stored QoS 2 message waits until its sinks have it too. */
   readonly awaitsJobs: boolean;
+  readonly pace: SenderPace | undefined;
   /** `level` is that of the client's protocol. */
   readonly publish: (message: Message, level: number) => Outcome;
   /** Gives a message of a shared subscription to another member. */

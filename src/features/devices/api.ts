@@ -367,8 +367,8 @@ export interface AttachedDevice {
   keep(report: KeptReport): void;
   /** Like `keep`, for a report that may still be refused. Its values are shown until the result MUST be called with the outcome. */
   offer(report: KeptReport): (isAccepted: boolean) => void;
-  /** Resolves with true when these values survive this node. `undefined` without replication. */
-  backUp?(): Promise<boolean> | undefined;
+  /** Resolves with true when these values survive this node. `undefined` without replication. With `lingers`, they may wait for a larger batch. */
+  backUp?(lingers?: boolean): Promise<boolean> | undefined;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so). */
   close(reason: string): void;
 }

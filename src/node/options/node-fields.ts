@@ -1,5 +1,5 @@
 import { accessFields } from '../../cluster/access/options.js';
-import { boolean, choice, code, fields, path, size } from '../../config/kinds.js';
+import { boolean, choice, code, duration, fields, path, size } from '../../config/kinds.js';
 import { edgeFields } from '../../features/edge/options.js';
 import { filesFields } from '../../features/files/options.js';
 import { historyField } from '../../features/history/options.js';
@@ -40,6 +40,12 @@ export const nodeFields = fields({
     variable: 'SCALEBUS_COPIES',
     about: 'keep all data on 1, 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
   }),
+  /**
+   * With `copies`, the longest time that the report of a slow sender waits for others, so that they share their calls and fsyncs. It delays the
+   * acknowledgement, and streams, rules and bridges, but no live subscriber. Lower it for devices on batteries, at the cost of CPU time; `0` turns
+   * it off. Use the same value on all nodes.
+   */
+  lingerMaxMs: duration({ usual: '200ms', least: 0, most: '1s' }),
   /**
    * Records the readings, events, commands, connects and alarms of all devices, for `node.history`. A time says how long they are kept. Needs
    * `data`, and the same value on all nodes that have a folder. @defaultValue only what resources of the kind `history` record

@@ -14,6 +14,15 @@ export interface DurablePublisher {
   isNeeded(topic: string, memo?: TopicMemo): boolean;
   /** It only grows. An answer of `isNeeded` holds while it stays the same. `undefined` while the sinks are not certain. */
   readonly revision?: number | undefined;
+  readonly pace?: SenderPace | undefined;
+}
+
+/** Tells the senders that can wait for a larger batch from those in a hurry. A sender is a connection, named by its client id. */
+export interface SenderPace {
+  /** Call it for each event of the sender that is acknowledged, and pass the result on as `lingers`. */
+  mayLinger(sender: string): boolean;
+  /** The sender connects, leaves or gets a command. Its waiting events go now, and its next ones do not linger. */
+  hurry(sender: string): void;
 }
 
 /** What the sender of one topic keeps for the durable publisher, which then looks for receivers only after a change. It begins with the revision -1. */
@@ -35,6 +44,8 @@ export interface KeepOptions extends PublishOptions {
   readonly waitMs?: number | undefined;
   /** With it, an event for sinks alone skips the bus and its checks. So the key and the headers MUST be valid, and far below their limits. */
   readonly memo?: TopicMemo | undefined;
+  /** The sinks may get it as late as the node option `lingerMax` allows. Other subscribers do not wait for that. */
+  readonly lingers?: boolean | undefined;
 }
 
 /**
@@ -62,8 +73,8 @@ export interface Sinks extends DurablePublisher {
   mayBeListed(kind: SinkKind, name: string): boolean;
   /** True while acknowledged events wait in the backlog of the sink with this id. `undefined` while a node with replication cannot tell. */
   hasBacklog(id: string): boolean | undefined;
-  /** Runs a function when the reports that wait now go to their sinks, so that what it sends shares their writes. That is within one beat. */
-  withReports(run: () => void): void;
+  /** Runs a function when the reports that wait now go to their sinks, so that what it sends shares their writes. That is within one beat, unless it `lingers`. */
+  withReports(run: () => void, lingers?: boolean): void;
   /** Says how this node reaches any stream. */
   serveStreams(streams: ServedStreams): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the sinks without a limit. Throws like `publish`. */

@@ -15,7 +15,7 @@ import { findBusTenant, findTenant } from '../../core/tenant-names.js';
 import { nextOnGrid, onGrid } from '../../core/time/grid.js';
 import { sleep } from '../../core/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
-import { copiesOptionOf } from '../../host/copies.js';
+import { copiesOptionOf, lingerMaxMsOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { addReadinessCheck, outageMs } from '../../host/readiness.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
@@ -45,6 +45,7 @@ import { Backlogs } from './backlogs.js';
 import { Beat } from './beat.js';
 import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
+import { Linger } from './linger.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, type SinkEntry, sinkId, subscriptionId } from './sink-entry.js';
 import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
@@ -74,12 +75,14 @@ interface Kept {
   readonly untilMs: number;
   /** The beat that counts the event. While the beat of reports is on, the event waits for that one. */
   readonly beat: Beat;
+  readonly lingers: boolean;
   /** The lease of the list has ended, so its outcome waits for the next answer of the registry. */
   readonly isUnchecked: boolean;
 }
 
 /** The sinks of the cluster as one node knows them, and its queues to them. */
 export class NodeSinks implements Sinks, SinkDirectory {
+  readonly pace: Linger;
   readonly #host: FeatureHost;
   readonly #list: SinkList;
   readonly #unchecked: UncheckedEvents;
@@ -123,6 +126,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
     this.#host = host;
+    this.pace = new Linger(clock, lingerMaxMsOf(host));
     this.#beat = new Beat(clock);
     this.#outputBeat = new Beat(clock);
     this.#isPlain = copiesOptionOf(host) === undefined;
@@ -250,7 +254,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
-    const { id, timeoutMs = keepMs, waitMs = timeoutMs, memo, ...given } = keepOptions;
+    const { id, timeoutMs = keepMs, waitMs = timeoutMs, memo, lingers = false, ...given } = keepOptions;
     const isUnchecked = !this.#list.isFresh;
     if (isUnchecked && this.#findOutage() !== undefined) {
       return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
@@ -261,7 +265,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
     try {
       const isPlain = memo !== undefined && !isUnchecked && given.level === undefined;
       const onlySinks = isPlain ? this.#findOnlySinks(topic, memo) : undefined;
-      this.#publish({ topic, value, options, id, untilMs, beat: this.#beat, isUnchecked }, keeping, onlySinks);
+      const kept = { topic, value, options, id, untilMs, beat: this.#beat, lingers, isUnchecked };
+      this.#publish(kept, keeping, onlySinks);
     } catch (error) {
       keeping.thrown(error);
     }
@@ -269,7 +274,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
-    const kept = { topic, value, options, id, untilMs: Infinity, beat: this.#outputBeat, isUnchecked: false };
+    const beat = this.#outputBeat;
+    const kept = { topic, value, options, id, untilMs: Infinity, beat, lingers: false, isUnchecked: false };
     const keeping = new Keeping();
     if (this.#list.isLoaded) {
       try {
@@ -285,8 +291,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return { reached: 1, outcome: keeping.outcome };
   }
 
-  withReports(run: () => void): void {
-    if (this.#beat.isOn) this.#beat.later(run);
+  withReports(run: () => void, lingers = false): void {
+    if (lingers && this.pace.isOn) this.pace.later(run);
+    else if (this.#beat.isOn) this.#beat.later(run);
     else this.#host.environment.clock.afterTurn(run);
   }
 
@@ -359,9 +366,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       sinks = found;
       deliveries = this.#toDeliveries(sinks, draft, kept, keeping);
       if (!deliveries.some(Boolean)) return;
-      keeping.onEnd = kept.beat.begin();
-      const beat = this.#beat.isOn ? this.#beat : kept.beat;
-      later = beat.isOn ? beat.later : undefined;
+      later = this.#joinBatch(kept, keeping);
       if (later !== undefined) this.#countHeld(draft.topic, sinks.length, later);
     };
     const choose: ChooseBypassed = (draft) => {
@@ -371,7 +376,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         this.#unchecked.add({ topic: draft.topic, known: found, untilMs: kept.untilMs, done: keeping.done });
       }
       prepare(draft, found.sinks);
-      return { groups: found.groups, subscriptions: found.subscriptions, later };
+      return { groups: found.groups, subscriptions: found.subscriptions, later: kept.lingers ? this.pace.live : later };
     };
     const { topic, value, options } = kept;
     if (onlySinks !== undefined) prepare(kept, onlySinks);
@@ -393,10 +398,26 @@ export class NodeSinks implements Sinks, SinkDirectory {
     );
   }
 
+  /** Returns what delays the event until its batch leaves, or `undefined` if it goes at once. */
+  #joinBatch({ lingers, beat: own }: Kept, keeping: Keeping): Bypassed['later'] {
+    keeping.onEnd = lingers ? this.pace.end : own.begin();
+    if (lingers) return this.pace.later;
+    const beat = this.#beat.isOn ? this.#beat : own;
+    // It takes the lingering events of its sinks along.
+    if (beat.isOn) beat.later(this.pace.flushLive);
+    else this.pace.flushLive();
+    return beat.isOn ? beat.later : undefined;
+  }
+
   /** A beat hands over all that it holds in one turn. So these deliveries hold the senders of their tenant back, like unanswered ones. */
   #countHeld(topic: string, deliveries: number, later: Beat['later']): void {
     const tenant = findBusTenant(topic);
-    if (tenant !== undefined) later(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, deliveries));
+    if (tenant === undefined) return;
+    const { clock } = this.#host.environment;
+    const turns = tenantTurnsOf(clock);
+    later(turns.countRemote(tenant, deliveries));
+    // Some of the senders that are held back now may be in a hurry.
+    if (turns.isUsedUp(tenant)) clock.afterTurn(this.pace.flush);
   }
 
   /** One for each sink; `undefined` if it does not get the event. */

@@ -465,10 +465,10 @@ class DeviceHandle implements AttachedDevice {
     return this.#devices.outbox.offer(this.#held.name, report);
   }
 
-  backUp(): Promise<boolean> | undefined {
+  backUp(lingers?: boolean): Promise<boolean> | undefined {
     const { outbox } = this.#devices;
     const { state, name } = this.#held;
-    return state === 'ended' ? outbox.backups?.cover(name) : outbox.backUp(name, this.#slot);
+    return state === 'ended' ? outbox.backups?.cover(name, lingers) : outbox.backUp(name, this.#slot, lingers);
   }
 
   close(reason: string): void {

@@ -187,13 +187,13 @@ export class UpdateOutbox {
    * Gives the values of a device to a backup, see `ValueBackups.cover`. Its record can then wait for them. That is only for a device of this node,
    * because readers ask the other nodes only for a while after a move.
    */
-  backUp(name: string, slot: number): Promise<boolean> | undefined {
+  backUp(name: string, slot: number, lingers?: boolean): Promise<boolean> | undefined {
     const { backups } = this;
     if (backups?.hasBackup === true && this.#unsent.get(name)?.hasNewLines === false) {
       this.#active.delete(name);
       this.#deferred.add(slot, name);
     }
-    return backups?.cover(name);
+    return backups?.cover(name, lingers);
   }
 
   /** Readers now ask another node about the device, so its values must not wait here. */
@@ -224,11 +224,12 @@ export class UpdateOutbox {
     this.#handlers.reportDrop(name, 'its latest values were mixed with those of a removed device');
   }
 
-  forget(name: string): void {
+  /** `isStored`: its record has all values, so it does no harm if the backup keeps them a little longer. */
+  forget(name: string, isStored = false): void {
     const unsent = this.#unsent.get(name);
     if (unsent !== undefined) this.#capacity.release(unsent);
     if (this.#unsent.delete(name)) this.#bySlot.get(this.#owners.slotOf(name))?.delete(name);
-    this.backups?.release(name);
+    this.backups?.release(name, isStored);
   }
 
   /** The values that wait. The claim comes with them, because values need a record. */
@@ -390,7 +391,7 @@ export class UpdateOutbox {
     if (unsent === undefined) return;
     if (unsent.earlier === claim) unsent.earlier = undefined;
     if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
-    if (unsent.claim === undefined && !unsent.isChanged && (unsent.pending?.size ?? 0) === 0) this.forget(name);
+    if (unsent.claim === undefined && !unsent.isChanged && (unsent.pending?.size ?? 0) === 0) this.forget(name, true);
   }
 }
 

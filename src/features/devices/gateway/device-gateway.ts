@@ -146,6 +146,7 @@ export class DeviceGateway implements Startable {
       command: (session, command) => this.#onCommand(session, command),
       answer: (session, reply) => this.#onReply(session, reply),
       products: deps.products,
+      pace: deps.durablePublisher?.pace,
       isShared,
       onFirstReport: (report) => this.#warnOfIgnoredTime(report),
       onGone: (session) => this.#commands.abandon(session),
@@ -363,6 +364,7 @@ export class DeviceGateway implements Startable {
   }
 
   async #onCommand(session: DeviceSession, command: Omit<CommandRequest, 'session'>): Promise<unknown> {
+    this.#deps.durablePublisher?.pace?.hurry(session.client.clientId);
     this.#counters.commands += 1;
     try {
       const product = this.#deps.products?.find(session.device.product);

@@ -3,7 +3,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
-import type { DurablePublisher, KeepOptions, KeepOutcome, TopicMemo } from '../../../state/sinks/api.js';
+import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
 import type {
   DecodedItem,
   DeviceMessage,
@@ -161,10 +161,15 @@ export class DevicePublisher {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     const settle = timed.report && known?.attached.offer(timed.report);
     const event = toEvent(session, known, timed, message);
-    const memo = timed.decoded.kind === 'report' ? known : undefined;
-    const published = this.#keep(event, memo, timed.decoded, message) ?? this.#publishConfirmed(session, event);
+    const isReport = timed.decoded.kind === 'report';
+    const pace = this.#deps.durablePublisher?.pace;
+    // An event, such as the press of a button, often makes a rule send a command.
+    if (!isReport) pace?.hurry(session.client.clientId);
+    const lingers = isReport && pace?.mayLinger(session.client.clientId);
+    const hints = { memo: isReport ? known : undefined, lingers };
+    const published = this.#keep(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
-      timed.report && known?.attached.backUp?.(),
+      timed.report && known?.attached.backUp?.(lingers),
       this.#deps.hold?.keep?.(session.device, timed.decoded),
     ];
     const end = (outcome: MessageOutcome | undefined): void => {
@@ -202,7 +207,7 @@ export class DevicePublisher {
   /** Returns `undefined` if no sink waits for the event. */
   #keep(
     { topic, value, key, headers }: DeviceEvent,
-    memo: TopicMemo | undefined,
+    { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
     decoded: PublishedMessage,
     message: TransportMessage,
   ): Promise<KeepOutcome> | undefined {
@@ -210,7 +215,7 @@ export class DevicePublisher {
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
     const id = findReportId(message, decoded);
     // The bus must check the headers of a device. The key is a part of the topic, and our own headers are short.
-    const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, ...this.#keepOptions };
+    const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, lingers, ...this.#keepOptions };
     return durablePublisher.keep(topic, withOwnBytes(value, decoded), options);
   }
 

@@ -1,6 +1,6 @@
 import { hashText } from '../../../core/hash.js';
 import { SplitMap } from '../../../core/collections/split-map.js';
-import type { TopicMemo } from '../../../state/sinks/api.js';
+import type { SenderPace, TopicMemo } from '../../../state/sinks/api.js';
 import { reportTopic } from '../api/device-topic.js';
 import type {
   ClientEnd,
@@ -28,6 +28,7 @@ export interface OnlineDevicesDeps {
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
   readonly answer: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
+  readonly pace: SenderPace | undefined;
   /** The clients are those of a broker, whose topics may only look like those of devices. */
   readonly isShared: boolean;
   /** Gets the first report of each session, so that later ones cost nothing. */
@@ -89,6 +90,8 @@ export class OnlineDevices {
   /** A client has connected. */
   add(client: DeviceClient): void {
     this.#clients.set(client, true);
+    // A broker says this itself, and adds its client here only with the first message.
+    if (!this.#deps.isShared) this.#deps.pace?.hurry(client.clientId);
   }
 
   /** A client has logged in as a device. It is disconnected when that device is kicked, whatever else it carries. */
@@ -98,6 +101,7 @@ export class OnlineDevices {
 
   /** A client has gone, and its devices with it. */
   remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
+    this.#deps.pace?.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
     this.#deps.charges.leave(client);
@@ -155,7 +159,7 @@ export class OnlineDevices {
       nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
       keep: (report) => outbox.keep(name, report),
       offer: (report) => outbox.offer(name, report),
-      backUp: () => outbox.backups?.cover(name),
+      backUp: (lingers) => outbox.backups?.cover(name, lingers),
     };
     return {
       reportTopic: reportTopic(device),

@@ -24,6 +24,9 @@ export const reportsScenario: SimScenario = {
 };
 
 const names = ['a', 'b', 'c'];
+const tickMs = 400;
+/** In every third run, enough slow clients send for their reports to linger. The longest linger lets most faults meet an open batch. */
+const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
 const faultKinds = [
   'reset',
   'pause',
@@ -70,7 +73,8 @@ class ReportsRun {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, withCopies(names));
+    const { lingerMaxMs } = slowClients;
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, { ...withCopies(names), lingerMaxMs });
     const fleet = new SimFleet(this.#brokers.cluster, createTimedProtocol());
     this.#fleet = fleet;
     this.#brokers.cluster.doubtsJumps = true;
@@ -129,25 +133,35 @@ class ReportsRun {
   #startClients(): readonly SimMqttClient[] {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork('devices');
-    const clients = names.map((name, index) => {
+    const length = names.length + (this.#seed % 3 === 1 ? slowClients.count : 0);
+    const clients = Array.from({ length }, (_, index) => {
+      const name = names[index % names.length] ?? '';
+      const isSlow = index >= names.length;
       const client = new SimMqttClient(cluster, {
-        clientId: `on-${name}`,
+        clientId: isSlow ? `slow-${index}` : `on-${name}`,
         protocolVersion: (this.#seed + index) % 2 === 0 ? 4 : 5,
         onAdmitted: (own) => this.#countResends(own),
       });
       client.connect(name);
-      return { client, quietTicks: 0, acknowledged: 0 };
+      return {
+        client,
+        periodTicks: isSlow ? slowClients.periodTicks : 1,
+        ticks: index,
+        quietTicks: 0,
+        acknowledged: 0,
+      };
     });
-    every(cluster.network.machine('clients').clock, 400, () => {
+    every(cluster.network.machine('clients').clock, tickMs, () => {
       for (const one of clients) {
         const { client } = one;
+        const isDue = (one.ticks += 1) % one.periodTicks === 0 && this.#isSending;
         const isWaiting = client.state === 'connecting' || client.openCount > 0;
         one.quietTicks = isWaiting && client.acknowledged.size === one.acknowledged ? one.quietTicks + 1 : 0;
         one.acknowledged = client.acknowledged.size;
         if (client.state === 'away' || one.quietTicks > 20) {
           one.quietTicks = 0;
           client.connect(pickRandom(random, names));
-        } else if (this.#isSending && client.state === 'connected' && client.openCount < 8) {
+        } else if (isDue && client.state === 'connected' && client.openCount < 8) {
           this.#send(client, pickRandom(random, [1, 2] as const), random.below(2) === 0);
         }
       }

@@ -98,6 +98,8 @@ export class ValueBackups {
   readonly #sent = new Set<string>();
   #changed = new Set<string>();
   #next: Pending<boolean> | undefined;
+  /** All that waits for the next round may linger. */
+  #lingers = false;
   /** The time of the next round has come. */
   #isDue = false;
   #isSending = false;
@@ -126,14 +128,14 @@ export class ValueBackups {
   }
 
   /** Resolves with true when the present values of a device survive this node and a power cut, and with false if no backup has answered. */
-  cover(name: string): Promise<boolean> {
+  cover(name: string, lingers = false): Promise<boolean> {
     this.#changed.add(name);
-    return this.#plan();
+    return this.#plan(lingers);
   }
 
   /** The record of a device has everything, or it is gone. */
-  release(name: string): void {
-    if (this.#sent.has(name) || this.#isSending) void this.cover(name);
+  release(name: string, lingers = false): void {
+    if (this.#sent.has(name) || this.#isSending) void this.cover(name, lingers);
   }
 
   onMembersChanged(): void {
@@ -164,16 +166,18 @@ export class ValueBackups {
   }
 
   /** The values leave with their reports, so they need no write of their own. */
-  #plan(): Promise<boolean> {
-    if (this.#next === undefined) {
-      this.#next = new Pending();
-      this.#durablePublisher.withReports(this.#onDue);
+  #plan(lingers = false): Promise<boolean> {
+    if (this.#next === undefined || (this.#lingers && !lingers)) {
+      this.#next ??= new Pending();
+      this.#lingers = lingers;
+      this.#durablePublisher.withReports(this.#onDue, lingers);
     }
     return this.#next.promise;
   }
 
   readonly #onDue = (): void => {
-    this.#isDue = true;
+    // A lingering round may have left earlier, with a report that was in a hurry.
+    this.#isDue = this.#next !== undefined;
     if (!this.#isSending) void this.#sendAll();
   };
 

@@ -1,0 +1,160 @@
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { atGrid } from '../../core/time/grid.js';
+import type { SenderPace } from './api.js';
+import { beatMs } from './beat.js';
+
+/** A sender is in no hurry after a silence of this many limits. So lingering never adds more than a quarter to its period. */
+const quietLimits = 4;
+/** Many devices wake up and send a few messages in a row. A sender with more of them is uploading a backlog. */
+const burstMax = 16;
+/** The fixed cost of a batch no longer matters at this size, and a larger one would only make its turn longer. */
+const eventsMax = 256;
+/** The interval is the shortest one at which the batches take at most this share of the event loop. */
+const busyShare = 0.01;
+
+/**
+ * Holds the reports of senders that are in no hurry, like `linger.ms` of Kafka. A batch costs the same calls and syncs whether it has one report or
+ * a hundred, so a large fleet of slow devices is cheap only if batches are rare.
+ *
+ * Nothing tells whether a sender is waiting for its acknowledgement, so its recent past decides. One that has just connected, sent a message or got
+ * a command may be, and its reports go through `Beat`. They take the lingering reports for the same sinks along, which keeps the order of each sink,
+ * but they do not shorten the interval, here or on other nodes. See docs/decisions/0147-reports-linger-when-nobody-waits.md.
+ */
+export class Linger implements SenderPace {
+  readonly #clock: Clock;
+  readonly #limitMs: number;
+  /** When each sender was last active. Two generations let silent senders be forgotten without a walk. */
+  #active = new Map<string, number>();
+  #earlier = new Map<string, number>();
+  #generationMs = -Infinity;
+  /** The number of events that each sender has in the open batch. */
+  readonly #held = new Map<string, number>();
+  #heldCount = 0;
+  readonly #runs = new Set<() => void>();
+  readonly #liveRuns = new Set<() => void>();
+  #cancelFlush: CancelTimer | undefined;
+  #cancelLive: CancelTimer | undefined;
+  #arrivalMs = -Infinity;
+  /** A moving average of the time between two senders that are in no hurry. */
+  #gapMs: number;
+  /** A moving average of the busy time from a flush to its first outcome. Until that is measured, batches count as expensive. */
+  #costMs: number;
+  #busyAtFlushMs: number | undefined;
+
+  constructor(clock: Clock, limitMs: number) {
+    this.#clock = clock;
+    this.#limitMs = limitMs;
+    this.#gapMs = 2 * limitMs;
+    this.#costMs = limitMs * busyShare;
+  }
+
+  /** Enough reports come for a batch to have more than one. Otherwise waiting would save nothing. */
+  get isOn(): boolean {
+    const intervalMs = this.#intervalMs;
+    const silenceMs = this.#clock.now() - this.#arrivalMs;
+    return intervalMs > beatMs && this.#gapMs < intervalMs && silenceMs < quietLimits * this.#limitMs;
+  }
+
+  /** What the bus gets as `later` for a lingering event. Live subscribers wait for one beat at most, and only if that saves writes. */
+  get live(): Linger['later'] | undefined {
+    return this.#gapMs < beatMs ? this.#soon : undefined;
+  }
+
+  mayLinger(sender: string): boolean {
+    const wasQuiet = this.#noteActive(sender);
+    const count = this.#held.get(sender);
+    if (count === undefined && !(wasQuiet && this.#noteArrival())) return false;
+    if (count === burstMax) {
+      this.flush();
+      return false;
+    }
+    if (this.#heldCount >= eventsMax) this.flush();
+    this.#held.set(sender, (count ?? 0) + 1);
+    this.#heldCount += 1;
+    this.#plan();
+    return true;
+  }
+
+  hurry(sender: string): void {
+    this.#noteActive(sender);
+    if (this.#held.has(sender)) this.flush();
+  }
+
+  /** Runs a function with the next batch, once. */
+  readonly later = (run: () => void): void => {
+    this.#runs.add(run);
+    this.#plan();
+  };
+
+  /** Call it when a lingering event has its outcome. */
+  readonly end = (): void => {
+    if (this.#busyAtFlushMs === undefined) return;
+    // One batch that has waited for a failover must not decide about many later ones.
+    const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, 2 * this.#limitMs * busyShare);
+    this.#costMs += (busyMs - this.#costMs) / 4;
+    this.#busyAtFlushMs = undefined;
+  };
+
+  /** Sends the open batch now. */
+  readonly flush = (): void => {
+    this.#cancelFlush?.();
+    this.#cancelFlush = undefined;
+    this.#busyAtFlushMs = this.#heldCount > 0 ? this.#clock.busyMs?.() : undefined;
+    this.#held.clear();
+    this.#heldCount = 0;
+    this.flushLive();
+    runAll(this.#runs);
+  };
+
+  /** Sends what waits for live subscribers. They must get an event before its sinks do, or the output of a rule could overtake its cause. */
+  readonly flushLive = (): void => {
+    if (this.#cancelLive === undefined) return;
+    this.#cancelLive();
+    this.#cancelLive = undefined;
+    runAll(this.#liveRuns);
+  };
+
+  readonly #soon = (run: () => void): void => {
+    this.#liveRuns.add(run);
+    this.#cancelLive ??= atGrid(this.#clock, beatMs, this.flushLive);
+  };
+
+  /** The limit divided by a power of two, so that nodes with different costs still wake up together. */
+  get #intervalMs(): number {
+    let intervalMs = this.#limitMs;
+    while (intervalMs > 2 * beatMs && (intervalMs / 2) * busyShare >= this.#costMs) intervalMs /= 2;
+    return intervalMs;
+  }
+
+  #plan(): void {
+    this.#cancelFlush ??= atGrid(this.#clock, this.#intervalMs, this.flush);
+  }
+
+  /** Returns whether the sender had been quiet. */
+  #noteActive(sender: string): boolean {
+    const nowMs = this.#clock.now();
+    const quietMs = quietLimits * this.#limitMs;
+    if (nowMs - this.#generationMs > quietMs) {
+      [this.#earlier, this.#active, this.#generationMs] = [this.#active, new Map(), nowMs];
+    }
+    const lastMs = this.#active.get(sender) ?? this.#earlier.get(sender) ?? -Infinity;
+    this.#active.set(sender, nowMs);
+    return nowMs - lastMs >= quietMs;
+  }
+
+  /** Returns whether waiting for others is worth it. */
+  #noteArrival(): boolean {
+    const nowMs = this.#clock.now();
+    const gapMs = nowMs - this.#arrivalMs;
+    const sparseMs = 2 * this.#limitMs;
+    this.#gapMs = gapMs > quietLimits * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) / 8;
+    this.#arrivalMs = nowMs;
+    return this.isOn;
+  }
+}
+
+function runAll(runs: Set<() => void>): void {
+  const due = [...runs];
+  runs.clear();
+  for (const run of due) run();
+}
