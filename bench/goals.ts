@@ -2,21 +2,27 @@
 import type { Cell, Goal } from './harness/verdicts.js';
 
 /** The names of the cases of `plant`. */
-export function toPlantCase(rate: number, devices = 3000): string {
-  return `${rate} a second from ${devices} devices`;
+export function toPlantCase(rate: number, devices = 3000, lingerMaxMs?: number): string {
+  return `${rate} a second from ${devices} devices${lingerMaxMs === undefined ? '' : `, lingerMax ${lingerMaxMs}`}`;
 }
 
+export const ordinaryCase = 'ordinary fleet of 10000 devices';
 export const idleCase = 'idle with 1000 devices';
 export const soakCase = 'soak of 30 minutes';
 
 const three = 'scalebus-three-nodes';
 const persistent = 'pairs, QoS 1, singly, persistent';
 
-const plantCpu = (peer: string, rate: number, devices?: number): Cell => [toPlantCase(rate, devices), peer, 'CPU us'];
+const plantCpu = (peer: string, rate: number, devices?: number, lingerMaxMs?: number): Cell => [
+  toPlantCase(rate, devices, lingerMaxMs),
+  peer,
+  'CPU us',
+];
 const mqttCpu = (name: string, peer: string): Cell => [name, peer, 'CPU us'];
 const besideSession = (kind: string): Cell => [`50 pairs, QoS 1, ${kind}, 1 at a time`, 'scalebus', 'same node us'];
 
-function ofRate(rate: number, atMost: number): Goal[] {
+/** `lingerMaxMs` is for the goal of the wait, at rates at which reports would otherwise linger. */
+function ofRate(rate: number, atMost: number, lingerMaxMs?: number): Goal[] {
   const text = `three nodes, ${rate.toLocaleString('en')} reports a second`;
   return [
     {
@@ -35,8 +41,8 @@ function ofRate(rate: number, atMost: number): Goal[] {
     },
     {
       bench: 'plant',
-      text: `${text}: p99 of the acknowledgement, ms`,
-      of: [toPlantCase(rate), three, 'p99 ms'],
+      text: `${text}${lingerMaxMs === undefined ? '' : `, lingerMax ${lingerMaxMs}`}: p99 of the acknowledgement, ms`,
+      of: [toPlantCase(rate, 3000, lingerMaxMs), three, 'p99 ms'],
       atMost: 50,
     },
   ];
@@ -48,8 +54,8 @@ function beside(name: string, peer: string, figure = 'ops/s'): Pick<Goal, 'of' |
 
 /** In the order of the page. */
 export const goals: readonly Goal[] = [
-  ...ofRate(500, 6),
-  ...ofRate(3000, 4),
+  ...ofRate(500, 6, 0),
+  ...ofRate(3000, 4, 0),
   ...ofRate(12_000, 2.5),
   {
     bench: 'plant',
@@ -66,9 +72,10 @@ export const goals: readonly Goal[] = [
   },
   {
     bench: 'plant',
-    text: 'ten times the devices at the same rate: CPU',
-    of: plantCpu(three, 3000, 15_000),
-    by: plantCpu(three, 3000, 1500),
+    // By default, only the reports of the larger fleet would linger.
+    text: 'ten times the devices at the same rate, lingerMax 0: CPU',
+    of: plantCpu(three, 3000, 15_000, 0),
+    by: plantCpu(three, 3000, 1500, 0),
     atMost: 1.3,
   },
   {

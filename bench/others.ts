@@ -30,7 +30,7 @@ const membershipMain = 'bench/membership/main.ts';
 export const others: readonly Other[] = [
   {
     name: headlineName,
-    summary: 'the default: the figures of the README, and calls and events beside other systems, in about 15 minutes',
+    summary: 'the default: the figures of the README, and calls and events beside other systems, in about 22 minutes',
     smoke: false,
     ownArguments: false,
     run: runHeadline,

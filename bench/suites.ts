@@ -1,5 +1,6 @@
 /** The sections of the page, in order, with what measures each. */
 import { benches } from './catalogue.js';
+import { tradeText } from './harness/comparison.js';
 import type { Outcome } from './harness/lines.js';
 import { measureProgram } from './harness/program-lines.js';
 import { runBench } from './harness/run.js';
@@ -44,10 +45,10 @@ function program(name: string, minutes: readonly [number, number?], main = `benc
 
 export const suites: readonly Suite[] = [
   {
-    ...suite('plant', [48, 7], (options) =>
+    ...suite('plant', [69, 7], (options) =>
       runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
     ),
-    note: 'An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too.',
+    note: `An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. ${tradeText}`,
   },
   suite('copies', [2.5, 2.5]),
   suite('rpc', [18, 2.5]),

@@ -3,7 +3,7 @@ import { toPlantCase } from '../goals.js';
 import { budgetSpent, findRatio, type Line } from './lines.js';
 import { isBeyondNoise, isWithinSpread } from './stats.js';
 import { amount, bold, isOther } from './table.js';
-import { findFigure, findResult, findSpread } from './verdicts.js';
+import { findFigure, findResult, findSpread, waitText } from './verdicts.js';
 
 /** The marks in README.md between which the report writes. */
 export const digestMarks = {
@@ -124,10 +124,10 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
   const text = (value: number, isBest: boolean): string => bold(`${amount(value)}${isRate ? '/s' : ' µs'}`, isBest);
   const cells = [
     headline.text,
-    ours === undefined ? 'failed' : text(ours, best !== undefined && wins(ours, best.value)),
+    ours === undefined ? 'failed' : text(ours, best !== undefined && wins(ours, best.value)) + waitText(own, figure),
     best === undefined
       ? 'not all measured'
-      : `${text(best.value, ours === undefined || wins(best.value, ours))} (${best.peer})`,
+      : `${text(best.value, ours === undefined || wins(best.value, ours))}${waitText(best.line, figure)} (${best.peer})`,
     `\`${bench}\``,
     own.commit,
   ];

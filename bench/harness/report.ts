@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { goals as mainGoals } from '../goals.js';
 import { rootDir } from './paths.js';
-import { comparisonText } from './comparison.js';
+import { comparisonText, ordinaryText, tradeText } from './comparison.js';
 import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { pageFile, pageText } from './page.js';
@@ -43,7 +43,8 @@ export interface ReportFile {
 /** Makes the files; writes nothing. */
 export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
-  const parts = [head(), commitText(lines, benches), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
+  const glance = ['## At a glance', digestText(lines), ordinaryText(lines), tradeText];
+  const parts = [head(), commitText(lines, benches), ...glance, goalsText(lines)];
   for (const { name, summary, note } of benches) {
     const mine = lines.filter((line) => line.bench === name);
     parts.push(
@@ -100,7 +101,7 @@ function head(): string {
     '<!-- Written by `npm run bench -- report` from bench/page.jsonl; a change by hand is lost. -->',
     '',
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
-    '[The method](METHOD.md) says how they are measured. `npm run bench` measures the headline cases in about 15 minutes, and `npm run bench -- all` measures and writes the whole page.',
+    '[The method](METHOD.md) says how they are measured. `npm run bench` measures the headline cases in about 22 minutes, and `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',

@@ -20,12 +20,21 @@ export interface Verdict {
   /** The goal is met by less than the rounds differ. */
   readonly isClose?: boolean;
   readonly commit?: string;
+  /** See `waitText`. */
+  readonly wait?: string;
 }
 
 /** The figure of a line, by the heading of its column. */
 export function findFigure(line: FigureLine | undefined, figure: string): number | undefined {
   if (figure === 'ops/s') return line?.opsPerSec;
   return figure === 'p50 us' ? line?.p50us : line?.figures?.[figure];
+}
+
+/** What follows a figure of CPU time for reports, because a longer wait lowers it. It is empty for other figures. */
+export function waitText(line: Line | undefined, figure: string): string {
+  const p99Ms =
+    line?.kind === 'figure' && ['CPU us', 'cores'].includes(figure) ? findFigure(line, 'p99 ms') : undefined;
+  return p99Ms === undefined ? '' : ` at p99 ${amount(p99Ms)} ms`;
 }
 
 /** The result of a contender in a case, or the failure of a later run that ended before that case. */
@@ -59,15 +68,22 @@ export function judge(goal: Goal, lines: readonly Line[]): Verdict {
     'atLeast' in goal ? [goal.atLeast, value >= goal.atLeast] : [goal.atMost, value <= goal.atMost];
   const spreads = [findSpread(own, goal.of[2]), goal.by && findSpread(divisor, goal.by[2])];
   const isClose = isMet && (ratio === undefined ? isWithinSpread(value, bound, spreads) : !isBeyondNoise(ratio, bound));
-  return { goal, result: isMet ? 'met' : 'missed', value, isClose, commit: own.commit };
+  return {
+    goal,
+    result: isMet ? 'met' : 'missed',
+    value,
+    isClose,
+    commit: own.commit,
+    wait: waitText(own, goal.of[2]),
+  };
 }
 
 /** The headings, and a row for each verdict. */
 export function verdictRows(verdicts: readonly Verdict[]): string[][] {
-  const rows = verdicts.map(({ goal, result, value, isClose = false, commit = '' }) => [
+  const rows = verdicts.map(({ goal, result, value, isClose = false, commit = '', wait = '' }) => [
     goal.text,
     goal.bench,
-    value === undefined && result === 'missed' ? 'failed' : amount(value),
+    value === undefined && result === 'missed' ? 'failed' : amount(value) + wait,
     'atLeast' in goal ? `at least ${goal.atLeast}` : `at most ${goal.atMost}`,
     isClose ? `${result}, within the spread` : result,
     commit,

@@ -1,24 +1,35 @@
 /** `npm run bench`: the headline figures. `npm run bench -- noise`: whether this machine shows a difference of 10 %. */
+import { ordinaryCase } from '../goals.js';
 import { isBeyondNoise, splitNoise } from '../harness/stats.js';
 import { amount } from '../harness/table.js';
 import type { BenchOptions } from '../options.js';
+import { runPlantBench } from '../plant/plant-bench.js';
 import { type Contest, type Entrant, runContest } from './contest.js';
 import { calls, contests } from './contests.js';
 
 /** Returns the exit code: 1 if scalebus or the bare sockets failed. Each case is kept as soon as it is done. */
 export async function runHeadline(options: BenchOptions): Promise<number> {
-  const chosen = contests.filter(({ bench }) => bench.includes(options.only ?? ''));
+  // The systems of the ordinary fleet take no turns: at its low rate, a cluster that waits would disturb the measured one.
+  const ordinary: BenchOptions = { ...options, only: ordinaryCase, nodes: 3, peers: ['release', 'limit'] };
+  const cases = [
+    { name: 'ordinary', fails: async () => (await runPlantBench(ordinary)).isFailed },
+    ...contests.map((contest) => ({
+      name: contest.bench,
+      fails: async () => (await runContest(contest, options)).run.failed,
+    })),
+  ];
+  const chosen = cases.filter(({ name }) => name.includes(options.only ?? ''));
   if (chosen.length === 0) {
-    console.error(`--case chooses among ${contests.map(({ bench }) => bench).join(', ')}`);
+    console.error(`--case chooses among ${cases.map(({ name }) => name).join(', ')}`);
     return 1;
   }
-  console.error(`The headline figures on Node.js ${process.version}. All of them take about 15 minutes on two cores.`);
+  console.error(`The headline figures on Node.js ${process.version}. All of them take about 22 minutes on two cores.`);
   let isFailed = false;
-  for (const contest of chosen) {
+  for (const { name, fails } of chosen) {
     try {
-      if ((await runContest(contest, options)).run.failed) isFailed = true;
+      if (await fails()) isFailed = true;
     } catch (cause) {
-      console.error(contest.bench, cause);
+      console.error(name, cause);
       isFailed = true;
     }
   }

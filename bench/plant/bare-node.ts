@@ -9,6 +9,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
 import { beatMs } from '../../src/state/sinks/beat.js';
+import { quietLimits } from '../../src/state/sinks/linger.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from './bare-log.js';
@@ -22,6 +23,7 @@ export interface BareSetup {
   readonly mqttPort: number;
   /** All three have their files here. */
   readonly folder: string;
+  readonly lingerMaxMs: number;
 }
 
 interface Report {
@@ -44,6 +46,7 @@ interface Checkpoint {
 
 const checkpointMs = 5000;
 const connack = Buffer.from([0x20, 2, 0, 0]);
+const suback = Buffer.from([0x90, 3, 0, 1, 1]);
 const batchStored = Buffer.from([1]);
 
 export const roles: Roles = {
@@ -71,6 +74,9 @@ class BareNode {
   #packets: Buffer[] = [];
   #senders: Socket[] = [];
   #savedPosition = 0;
+  #timer: NodeJS.Timeout | undefined;
+  /** The shortest interval that a report of the open batch asks for. */
+  #intervalMs = Infinity;
 
   constructor(setup: BareSetup) {
     const file = openSync(logPath(setup.folder, setup.index), 'a');
@@ -92,12 +98,20 @@ class BareNode {
   }
 
   async listen(): Promise<void> {
-    const { index, ports, mqttPort } = this.#setup;
+    const { index, ports, mqttPort, lingerMaxMs } = this.#setup;
     await serve(ports[index] ?? 0, (peer) => {
       const confirm = (): void => send(peer, batchStored);
       return createFramer(batchSizeAt, (batch) => this.#log.store(batch, confirm));
     });
-    await serve(mqttPort, (device) => createFramer(packetSizeAt, (packet) => this.#onPacket(device, packet)));
+    await serve(mqttPort, (device) => {
+      let lastMs = 0;
+      return createFramer(packetSizeAt, (packet) => {
+        const nowMs = Date.now();
+        const wasQuiet = nowMs - lastMs >= quietLimits * lingerMaxMs;
+        lastMs = nowMs;
+        this.#onPacket(device, packet, wasQuiet ? Math.max(lingerMaxMs, beatMs) : beatMs);
+      });
+    });
   }
 
   /** Call it when all three listen. */
@@ -112,17 +126,22 @@ class BareNode {
     }
   }
 
-  #onPacket(device: Socket, packet: Buffer): void {
+  #onPacket(device: Socket, packet: Buffer, intervalMs: number): void {
     if (packet[0] === 0x10) return send(device, connack);
-    // All three beat at the same moment, so that a sync can serve several batches.
-    if (this.#packets.length === 0) setTimeout(() => this.#beat(), beatMs - (Date.now() % beatMs));
+    if (packet[0] === 0x82) return send(device, suback);
+    if (intervalMs < this.#intervalMs) {
+      this.#intervalMs = intervalMs;
+      clearTimeout(this.#timer);
+      // All three beat at the same moment, so that a sync can serve several batches.
+      this.#timer = setTimeout(() => this.#beat(), intervalMs - (Date.now() % intervalMs));
+    }
     this.#packets.push(packet);
     this.#senders.push(device);
   }
 
   #beat(): void {
     const [packets, senders] = [this.#packets, this.#senders];
-    [this.#packets, this.#senders] = [[], []];
+    [this.#packets, this.#senders, this.#intervalMs] = [[], [], Infinity];
     this.#log.lead(packets, () => {
       packets.forEach((packet, at) => {
         const [device, idAt] = [senders[at], 4 + packet.readUInt16BE(2)];

@@ -111,8 +111,9 @@ export function untilStored(system: System): Promise<void> {
   return until('the last report', () => isStored(system), 120_000, pollMs);
 }
 
+/** Nodes without a stream give no count, because a query of the history would add to their memory. They store before they acknowledge. */
 async function isStored({ fleet, keepers: [keeper] }: System): Promise<boolean> {
-  return (await keeper.ask<number>('stored')) >= (await fleet.ask<number>('sent'));
+  return ((await keeper.ask<number | undefined>('stored')) ?? Infinity) >= (await fleet.ask<number>('sent'));
 }
 
 async function countSyncs({ keepers }: System): Promise<number> {

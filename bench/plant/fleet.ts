@@ -1,7 +1,7 @@
 /** The devices of the plant: one MQTT 3.1.1 connection each, with as little work as possible. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { generate } from 'mqtt-packet';
+import { generate, type Packet } from 'mqtt-packet';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
 import { toPayload, toTopic } from './reports.js';
@@ -22,6 +22,12 @@ export interface Waits {
   readonly p99Ms: number;
 }
 
+interface FleetSetup {
+  readonly ports: readonly number[];
+  readonly devices: number;
+  readonly hasSessions: boolean;
+}
+
 interface Device {
   readonly socket: Socket;
   /** When each report without an acknowledgement was due. */
@@ -33,9 +39,9 @@ const pubackBytes = 4;
 const connectsAtOnce = 200;
 
 export const roles: Roles = {
-  fleet: async ({ ports, devices }: { ports: readonly number[]; devices: number }): Promise<Actor> => {
+  fleet: async (setup: FleetSetup): Promise<Actor> => {
     const fleet = new Fleet();
-    await fleet.connect(ports, devices);
+    await fleet.connect(setup);
     return { verbs: { report: (load: Load) => fleet.report(load), sent: () => fleet.sent }, stop: () => undefined };
   },
 };
@@ -46,11 +52,13 @@ class Fleet {
   #waitsMs: number[] = [];
   #closed = 0;
 
-  async connect(ports: readonly number[], devices: number): Promise<void> {
+  async connect({ ports, devices, hasSessions }: FleetSetup): Promise<void> {
     while (this.#devices.length < devices) {
       const first = this.#devices.length;
       const indexes = Array.from({ length: Math.min(connectsAtOnce, devices - first) }, (_, at) => first + at);
-      this.#devices.push(...(await Promise.all(indexes.map((at) => this.#open(ports[at % ports.length] ?? 0, at)))));
+      this.#devices.push(
+        ...(await Promise.all(indexes.map((at) => this.#open(ports[at % ports.length] ?? 0, at, hasSessions)))),
+      );
     }
   }
 
@@ -83,11 +91,19 @@ class Fleet {
     this.sent += 1;
   }
 
-  async #open(port: number, index: number): Promise<Device> {
+  async #open(port: number, index: number, hasSession: boolean): Promise<Device> {
     const socket = connect({ host: '127.0.0.1', port, noDelay: true });
-    socket.write(generate({ cmd: 'connect', clientId: `b${index}`, keepalive: 0 }));
-    const [connack] = (await once(socket, 'data', { signal: AbortSignal.timeout(30_000) })) as [Buffer];
+    const ask = async (packet: Packet): Promise<Buffer> => {
+      socket.write(generate(packet));
+      return (await once(socket, 'data', { signal: AbortSignal.timeout(30_000) }))[0] as Buffer;
+    };
+    const connack = await ask({ cmd: 'connect', clientId: `b${index}`, keepalive: 0, clean: !hasSession });
     if (connack[3] !== 0) throw new Error(`the broker refuses device ${index} with the code ${connack[3]}`);
+    if (hasSession) {
+      const topic = `boiler/b${index}/command/#`;
+      const suback = await ask({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 1 }] });
+      if (suback[4] !== 1) throw new Error(`the broker refuses ${topic} with the code ${suback[4]}`);
+    }
     const device: Device = { socket, dueMs: [], answerBytes: 0 };
     socket.on('data', ({ length }: Buffer) => {
       const nowMs = performance.now();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Agent, Crew } from '../harness/agents.js';
 import { pause, until } from '../harness/clock.js';
 import { freePorts } from '../harness/ports.js';
-import type { NodeSetup } from './plant-node.js';
+import type { NodeSettings, NodeSetup } from './plant-node.js';
 
 /** Nodes that have the product, the rule and the stream of the plant. */
 export interface Nodes {
@@ -27,11 +27,7 @@ const patienceMs = 600_000;
 
 /** The crew ends them. */
 export async function startNodes(
-  {
-    count,
-    hasHistory,
-    partitions = 1,
-  }: { readonly count: number; readonly hasHistory: boolean; readonly partitions?: number },
+  { count, ...settings }: NodeSettings & { readonly count: number },
   { crew, folder }: { readonly crew: Crew; readonly folder: string },
 ): Promise<Nodes> {
   const [ports, mqttPorts] = [await freePorts(count), await freePorts(count)];
@@ -42,8 +38,7 @@ export async function startNodes(
       ports,
       mqttPort: mqttPorts[index] ?? 0,
       data: join(folder, name),
-      hasHistory,
-      partitions,
+      ...settings,
     };
     const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
     const agent = crew.prepare(name, spec.nodeFlags);

@@ -1,5 +1,5 @@
 /** `npm run bench -- plant`: paced reports of devices through broker, model, alarm rule and stream, beside what users would build instead. */
-import { goals, idleCase, listNeeded, toPlantCase } from '../goals.js';
+import { goals, idleCase, listNeeded, ordinaryCase, toPlantCase } from '../goals.js';
 import { keepLines, type Outcome } from '../harness/lines.js';
 import { Sheet } from '../harness/sheet.js';
 import { median } from '../harness/stats.js';
@@ -28,6 +28,8 @@ type WithWarm = <Result>(work: (system: System) => Promise<Result>) => Promise<R
 /** One case, for which a system starts new. A text says how it fell behind a rate. */
 interface Part extends Setup {
   readonly title: string;
+  /** The warm-up ends when each device has reported. */
+  readonly hasShortWarmUp?: boolean;
   measure(withWarm: WithWarm): Promise<Figures | string>;
 }
 
@@ -38,11 +40,16 @@ interface Case extends Setup {
 const cases: readonly Case[] = [
   { devices: 3000, rate: 500 },
   { devices: 3000, rate: 3000 },
+  { devices: 3000, rate: 3400 },
   { devices: 3000, rate: 12_000 },
   { devices: 1500, rate: 3000 },
   { devices: 15_000, rate: 3000 },
   { devices: 3000, rate: 500, hasHistory: true },
   { devices: 3000, rate: 3000, hasHistory: true },
+  { devices: 3000, rate: 500, lingerMaxMs: 0 },
+  { devices: 3000, rate: 3000, lingerMaxMs: 0 },
+  { devices: 1500, rate: 3000, lingerMaxMs: 0 },
+  { devices: 15_000, rate: 3000, lingerMaxMs: 0 },
 ];
 const smokeCase: Case = { devices: 100, rate: 500 };
 const highestCase = 'highest rate of 3000 devices';
@@ -50,14 +57,19 @@ export const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
 export const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
 const restSeconds = 20;
+const ordinaryDevices = 10_000;
+/** A node writes each changed device record within this time, and the limit writes two checkpoints. */
+const cycleSeconds = { node: 33, limit: 10 };
 export const peers: Readonly<Record<SystemName, string>> = {
   'three nodes': 'scalebus-three-nodes',
   'one node': 'scalebus-one-node',
+  release: 'scalebus-0.2.0',
   limit: 'limit',
   mosquitto: 'mosquitto',
   stack: 'stack',
 };
 const headings = {
+  cores: 'cores',
   cpuUs: 'CPU us',
   p99Ms: 'p99 ms',
   memoryMiB: 'MiB',
@@ -73,7 +85,11 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
     console.error('plant is left out: it reads the costs from /proc of Linux');
     return { lines: [], isBroken: true, isFailed: false };
   }
-  const sheet = new Sheet('plant', describeMethod({ ...options, warmSeconds }));
+  const ofOrdinary = 'one long round for the ordinary fleet';
+  const methods = listSystems(options)
+    .flatMap((name) => listParts(name, options))
+    .map(({ title }) => (title === ordinaryCase ? ofOrdinary : describeMethod({ ...options, warmSeconds })));
+  const sheet = new Sheet('plant', [...new Set(methods)].join(', and '));
   const found = new Map<string, Record<string, number>>();
   let isFailed = false;
   for (const name of listSystems(options)) {
@@ -93,7 +109,7 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
         typeof figures === 'string' ? { cpuUs: Infinity, p99Ms: Infinity } : toMedians(figures),
       );
       if (typeof figures === 'string') sheet.addAbsent('failed', title, peers[name], figures);
-      else sheet.addFigures(title, peers[name], withHeadings(figures), 'cpuUs' in figures ? options.rounds : 1);
+      else sheet.addFigures(title, peers[name], withHeadings(figures), figures.cpuUs?.length ?? 1);
     }
   }
   show(sheet, found, options);
@@ -111,7 +127,10 @@ async function runPart(
   if (why !== undefined) return { kind: 'skipped', why };
   const withWarm: WithWarm = (work) =>
     withSystem(name, part, async (system) => {
-      await measureLoad(system, { rate: lowRate, seconds: smoke ? part.devices / lowRate : warmSeconds });
+      await measureLoad(system, {
+        rate: lowRate,
+        seconds: smoke || part.hasShortWarmUp === true ? part.devices / lowRate : warmSeconds,
+      });
       return work(system);
     });
   try {
@@ -122,12 +141,12 @@ async function runPart(
   }
 }
 
-function titleOf({ devices, rate, hasHistory = false }: Case): string {
-  return `${toPlantCase(rate, devices)}${hasHistory ? ', with history' : ''}`;
+function titleOf({ devices, rate, lingerMaxMs, hasHistory = false }: Case): string {
+  return `${toPlantCase(rate, devices, lingerMaxMs)}${hasHistory ? ', with history' : ''}`;
 }
 
 function listSystems({ ours, peers: names, smoke, nodes }: BenchOptions): readonly SystemName[] {
-  const wanted = (['limit', 'mosquitto', 'stack'] as const).filter(
+  const wanted = (['release', 'limit', 'mosquitto', 'stack'] as const).filter(
     (name) => names.includes('all') || names.includes(name),
   );
   // A smoke run shares the machine with tests, and three new nodes would fight them for it.
@@ -140,13 +159,19 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
   const { only = '', smoke, short } = options;
   const isChosen = (title: string): boolean =>
     !smoke && title.includes(only) && (!short || listNeeded('plant', title).includes(peers[name]));
-  const possible = cases.filter(({ hasHistory = false }) => !hasHistory || isOurs(name));
+  const hasReplicas = ['three nodes', 'release', 'limit'].includes(name);
+  const ordinary =
+    hasReplicas && (only === ordinaryCase || isChosen(ordinaryCase)) ? [toOrdinaryPart(name, options)] : [];
+  if (name === 'release' || only === ordinaryCase) return ordinary;
+  const possible = cases.filter(
+    ({ hasHistory = false, lingerMaxMs }) =>
+      (!hasHistory || isOurs(name)) && (lingerMaxMs === undefined || hasReplicas),
+  );
   const chosen = smoke
     ? [{ ...smokeCase, hasHistory: isOurs(name) }]
     : possible.filter((one) => isChosen(titleOf(one)));
   const parts = chosen.map((one): Part => ({
-    devices: one.devices,
-    hasHistory: one.hasHistory ?? false,
+    ...one,
     title: titleOf(one),
     measure: (withWarm) => withWarm((system) => measureCase(system, one, options)),
   }));
@@ -154,7 +179,22 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
     parts.push({ devices: 1000, title: idleCase, measure: (withWarm) => withWarm(measureRest) });
   }
   if (isChosen(highestCase)) parts.push({ devices: 3000, title: highestCase, measure: measureHighest });
-  return parts;
+  return [...ordinary, ...parts];
+}
+
+/** It has one round of whole cycles, because the median of short rounds would leave out periodic work. */
+function toOrdinaryPart(name: SystemName, { smoke }: BenchOptions): Part {
+  const rate = ordinaryDevices / 60;
+  const [devices, seconds] = smoke ? [300, 2] : [ordinaryDevices, cycleSeconds[name === 'limit' ? name : 'node']];
+  const measure = async (system: System): Promise<Figures> => {
+    // After this cycle, the round inherits as much unwritten work as it leaves.
+    await measureLoad(system, { rate, seconds });
+    const costs = await measureLoad(system, { rate, seconds: 2 * seconds });
+    await checkWithNewAlarms(system, devices);
+    return { cores: [(costs.cpuUs * rate) / 1e6], ...toFigures([costs]) };
+  };
+  const setup = { devices, hasSessions: true, hasHistory: true, hasStream: false };
+  return { ...setup, title: ordinaryCase, hasShortWarmUp: true, measure: (withWarm) => withWarm(measure) };
 }
 
 async function measureCase(
@@ -171,6 +211,10 @@ async function measureCase(
   while (samples.length < rounds) samples.push(await measureLoad(system, { rate, seconds }));
   // Not before the rounds: the garbage of the check would be collected in them, and a pause lets the system catch up on later writes.
   await checkWithNewAlarms(system, devices);
+  return toFigures(samples);
+}
+
+function toFigures(samples: readonly Costs[]): Figures {
   const list = (name: keyof Costs): [string, number[]] => [name, samples.map((sample) => sample[name])];
   return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(list));
 }

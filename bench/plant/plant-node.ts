@@ -4,23 +4,34 @@ import type * as Scalebus from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
-import { checkKept, checkNumbers, type Given, plant, type Sent } from './reports.js';
+import { checkKept, checkNumbers, type Given, plant, productAndRule, type Sent } from './reports.js';
+
+/** What all nodes of a system have in common. */
+export interface NodeSettings {
+  /** They keep each report in their embedded history. */
+  readonly hasHistory?: boolean;
+  /** If it is false, only the history has the reports. */
+  readonly hasStream?: boolean;
+  /** Of the history and of the stream. */
+  readonly partitions?: number;
+  readonly lingerMaxMs?: number;
+  /** The entry of a released package, in place of this code. */
+  readonly entry?: string;
+}
 
 /** The place of one node. */
-export interface NodeSetup {
+export interface NodeSetup extends NodeSettings {
   readonly index: number;
   /** The cluster ports of all nodes. */
   readonly ports: readonly number[];
   readonly mqttPort: number;
   readonly data: string;
-  readonly hasHistory: boolean;
-  /** Of the history and of the stream. */
-  readonly partitions: number;
 }
 
 export const roles: Roles = {
-  node: async ({ index, ports, mqttPort, data, hasHistory, partitions }: NodeSetup): Promise<Actor> => {
-    const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
+  node: async ({ index, ports, mqttPort, data, ...settings }: NodeSetup): Promise<Actor> => {
+    const { hasHistory = false, hasStream = true, partitions = 1, lingerMaxMs, entry = packageEntry } = settings;
+    const scalebus = (await import(pathToFileURL(entry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
     const cluster =
       ports.length === 1 ? { registry: true } : { registry: { voters: seeds.slice(0, 3) }, copies: 3 as const };
@@ -31,23 +42,26 @@ export const roles: Roles = {
       data,
       history: hasHistory && { partitions },
       ...cluster,
+      ...(lingerMaxMs !== undefined && { lingerMaxMs }),
     });
     await node.start();
     await scalebus.createMqttBroker(node, { listen: `127.0.0.1:${mqttPort}`, devices: true }).start();
     await node.startup.whenReady();
+    const withStream = partitions === 1 ? plant : `${plant}partitions: ${partitions}\nkeyLevels: 3\n`;
     const verbs = {
-      apply: () => apply(node, partitions === 1 ? plant : `${plant}partitions: ${partitions}\nkeyLevels: 3\n`),
+      apply: () => apply(node, hasStream ? withStream : productAndRule),
       leave: () => node.stop(),
       home: async () => (await (await node.streams.open('reports')).info()).home,
       liveBytes,
       syncs: () => Number(/^scalebus_log_syncs_total\S* (\d+)/m.exec(node.metricsText())?.[1]),
       isSettled: () => !/^scalebus_placement_incomplete\S* [1-9]/m.test(node.metricsText()),
-      stored: async () => ((await (await node.streams.open('reports')).info()).next ?? 1) - 1,
+      stored: async () => (hasStream ? ((await (await node.streams.open('reports')).info()).next ?? 1) - 1 : undefined),
       checkAcknowledged: async ({ count, open }: Given) =>
         checkNumbers([...(await readNumbers(node)), ...open], count, 'stored'),
       check: async (sent: Sent) => {
-        checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent);
-        if (hasHistory) checkNumbers(await readHistory(node), sent.count, 'in the history');
+        const numbers = await (hasStream ? readNumbers(node) : readHistory(node));
+        checkKept({ numbers, alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent);
+        if (hasHistory && hasStream) checkNumbers(await readHistory(node), sent.count, 'in the history');
       },
     };
     return { verbs, countsNoBytes: true, stop: () => undefined };

@@ -2,6 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { findObstacle } from '../../test/compatibility/history.js';
+import { buildRelease } from '../../test/compatibility/old-release.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import { hasProgram } from '../harness/broker.js';
 import { startMosquitto } from '../harness/mosquitto.js';
@@ -9,9 +11,10 @@ import { freePort, freePorts } from '../harness/ports.js';
 import { findMissingStore, startStore } from '../harness/store-servers.js';
 import type { BareSetup } from './bare-node.js';
 import { startNodes } from './nodes.js';
+import type { NodeSettings } from './plant-node.js';
 
-/** The contenders. */
-export type SystemName = 'three nodes' | 'one node' | 'limit' | 'mosquitto' | 'stack';
+/** The contenders. `release` is three nodes of 0.2.0. */
+export type SystemName = 'three nodes' | 'one node' | 'release' | 'limit' | 'mosquitto' | 'stack';
 
 /** A contender that runs, with its devices connected. */
 export interface System {
@@ -27,12 +30,12 @@ export interface System {
 }
 
 /** What a system is started for. */
-export interface Setup {
+export interface Setup extends NodeSettings {
   readonly devices: number;
   /** The devices of a soak reconnect. */
   readonly isSoak?: boolean;
-  /** Nodes also keep each report in their embedded history. */
-  readonly hasHistory?: boolean;
+  /** Each device has a persistent session, and subscribes to its commands. */
+  readonly hasSessions?: boolean;
 }
 
 interface Started extends Pick<System, 'pids' | 'keepers' | 'restartLeader'> {
@@ -48,6 +51,9 @@ interface Place {
 
 /** The time for all devices to connect grows with their number. */
 const connectMsPerDevice = 20;
+const release = '66c365bb';
+/** The default of a node. */
+const usualLingerMaxMs = 200;
 
 /** Says whether the system is scalebus. */
 export function isOurs(name: SystemName): name is 'three nodes' | 'one node' {
@@ -57,6 +63,7 @@ export function isOurs(name: SystemName): name is 'three nodes' | 'one node' {
 /** Says what to install; `undefined` if it can run. */
 export function findMissing(name: SystemName): string | undefined {
   if (isOurs(name) || name === 'limit') return undefined;
+  if (name === 'release') return findObstacle(release);
   if (!hasProgram('mosquitto')) return 'mosquitto is not installed (apt install mosquitto)';
   return name === 'stack' ? findMissingStore('postgresql') : undefined;
 }
@@ -78,7 +85,7 @@ export async function withSystem<Result>(
 /** Starts a system and its devices. `stop` removes all of it. */
 export async function startSystem(
   name: SystemName,
-  { devices, isSoak = false, hasHistory = false }: Setup,
+  { devices, isSoak = false, hasSessions = false, ...settings }: Setup,
 ): Promise<System & { stop(): Promise<void> }> {
   const place: Place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'bench-plant-')), ends: [] };
   const { crew, folder, ends } = place;
@@ -88,13 +95,9 @@ export async function startSystem(
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    const { ports, ...started } = await (isOurs(name)
-      ? startNodes({ count: name === 'one node' ? 1 : 3, hasHistory }, place)
-      : name === 'limit'
-        ? startLimit(place)
-        : startPeer(name, place));
+    const { ports, ...started } = await startServers(name, settings, place);
     const module = isSoak ? 'bench/plant/roaming-fleet.ts' : 'bench/plant/fleet.ts';
-    const spec = { name: 'devices', module, role: 'fleet', options: { ports, devices } };
+    const spec = { name: 'devices', module, role: 'fleet', options: { ports, devices, hasSessions } };
     const fleet = crew.prepare(spec.name);
     await crew.create(fleet, spec, 60_000 + devices * connectMsPerDevice);
     return { name, ...started, crew, fleet, stop };
@@ -104,10 +107,17 @@ export async function startSystem(
   }
 }
 
-async function startLimit({ crew, folder }: Place): Promise<Started> {
+function startServers(name: SystemName, settings: NodeSettings, place: Place): Promise<Started> {
+  if (isOurs(name)) return startNodes({ ...settings, count: name === 'one node' ? 1 : 3 }, place);
+  if (name === 'limit') return startLimit(settings, place);
+  if (name !== 'release') return startPeer(name, place);
+  return startNodes({ ...settings, count: 3, entry: join(buildRelease(release), 'dist/index.js') }, place);
+}
+
+async function startLimit({ lingerMaxMs = usualLingerMaxMs }: NodeSettings, { crew, folder }: Place): Promise<Started> {
   const [ports, mqttPorts] = [await freePorts(3), await freePorts(3)];
   const add = async (mqttPort: number, index: number): Promise<Agent> => {
-    const options: BareSetup = { index, ports, mqttPort, folder };
+    const options: BareSetup = { index, ports, mqttPort, folder, lingerMaxMs };
     return (await crew.add({ name: `bare${index}`, module: 'bench/plant/bare-node.ts', role: 'node', options })).agent;
   };
   const keepers = (await Promise.all(mqttPorts.map(add))) as [Agent, ...Agent[]];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { entries } from '../../bench/contenders.js';
-import { goals } from '../../bench/goals.js';
-import { comparisonText } from '../../bench/harness/comparison.js';
+import { goals, ordinaryCase, toPlantCase } from '../../bench/goals.js';
+import { comparisonText, ordinaryText } from '../../bench/harness/comparison.js';
 import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
 import {
@@ -37,6 +37,25 @@ describe('the page of the bench', () => {
   it('gives the README of the package its comparison, which says what is missing', () => {
     assert.equal(findDigest(readFileSync('README.md', 'utf8')), comparisonText(lines), differs);
     assert.match(comparisonText(lines.filter(({ bench }) => bench !== 'copies')), /not measured \(Kafka\)/);
+  });
+
+  it('takes the single round of the ordinary fleet, and shows its cores, memory and p99', () => {
+    const page = nextPage(
+      [],
+      [plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.2, MiB: 700, 'p99 ms': 230 })],
+    );
+    for (const toText of [comparisonText, ordinaryText]) {
+      assert.match(toText(page.lines), /0\.2 cores and 700 MiB at p99 230 ms/);
+    }
+  });
+
+  it('shows the p99 beside the CPU time of a report', () => {
+    const run = [
+      plantLine(toPlantCase(3000), 'scalebus-three-nodes', { 'CPU us': 200, 'p99 ms': 230 }),
+      plantLine(toPlantCase(3000), 'mosquitto', { 'CPU us': 40, 'p99 ms': 3 }),
+    ];
+    assert.match(comparisonText(run), /200 at p99 230 ms .* 40 at p99 3 ms/);
+    assert.match(digestText(run), /200 µs at p99 230 ms \| \*\*40 µs\*\* at p99 3 ms/);
   });
 
   it('begins with a table of at most five rows', () => {
@@ -127,6 +146,10 @@ function figure(machine: Machine, peer: string, rounds = 5): Line {
     subject,
     Array.from({ length: rounds }, () => ({ opsPerSec: 1000 })),
   );
+}
+
+function plantLine(name: string, peer: string, figures: Record<string, number>): Line {
+  return figureLine(early, { bench: 'plant', case: name, peer, payload: '', concurrency: 1 }, [{ figures }]);
 }
 
 function skipped(machine: Machine, peer: string, why: string): Line {

@@ -59,8 +59,8 @@ describe('the goals of the bench page', () => {
       sheet.addFigures('a case', 'mosquitto', { 'CPU us': 30 }, 1);
       return cells(...sheet.lines);
     };
-    assert.match(cellsOf([120, 90, 100]), /^3.33 \| at most 4 \| met, within the spread \|/);
-    assert.match(cellsOf([101, 99, 100]), /^3.33 \| at most 4 \| met \|/);
+    assert.match(cellsOf([120, 90, 100]), /^3.33 at p99 10 ms \| at most 4 \| met, within the spread \|/);
+    assert.match(cellsOf([101, 99, 100]), /^3.33 at p99 10 ms \| at most 4 \| met \|/);
   });
 
   it('are missed where scalebus has failed', () => {

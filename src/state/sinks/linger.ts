@@ -4,7 +4,7 @@ import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 
 /** A sender is in no hurry after a silence of this many limits. So lingering never adds more than a quarter to its period. */
-const quietLimits = 4;
+export const quietLimits = 4;
 /** Many devices wake up and send a few messages in a row. A sender with more of them is uploading a backlog. */
 const burstMax = 16;
 /** The fixed cost of a batch no longer matters at this size, and a larger one would only make its turn longer. */
