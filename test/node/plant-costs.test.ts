@@ -115,7 +115,7 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
   let cluster: SimCluster;
 
   const connect = async (clientId: string): Promise<SimMqttClient> => {
-    const client = new SimMqttClient(cluster, { clientId, clean: true });
+    const client = new SimMqttClient(cluster, { clientId, clean: true, protocolVersion: 5 });
     client.connect('a');
     await cluster.until(() => client.state === 'connected');
     return client;
@@ -175,6 +175,44 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
     assert.deepEqual([(await report(client, 'raw')) > 150, (await report(client, 'raw')) < 2 * beatMs], [true, true]);
   });
 
+  for (const [name, topic, busTopic] of [
+    ['device', 'boiler/device/report', '/device/boiler/device/message/**'],
+    ['plain', 'plain', '/mqtt/plain'],
+  ] as const) {
+    it(`record a message at QoS 0 after the lingering one before it (${name})`, async () => {
+      const stream = await cluster.settle(cluster.node('a').streams.define(name, { topics: [busTopic] }));
+      const client = await connect(name);
+      await report(client, topic);
+      await rest();
+      client.publish(topic, '{"n":1}', 1);
+      await cluster.pass(50);
+      assert.equal(client.openCount, 1);
+      client.publish(topic, '{"n":2}', 0);
+      await cluster.pass(500);
+      const read = async (): Promise<string> => {
+        let all = '';
+        for await (const { value } of stream.read({ untilNow: true })) {
+          all += value instanceof Uint8Array ? new TextDecoder().decode(value) : JSON.stringify(value);
+        }
+        return all;
+      };
+      assert.deepEqual((await cluster.settle(read())).match(/"n":\d/g), ['"n":1', '"n":2']);
+    });
+  }
+
+  it('do not delay an event of a device, or a request of MQTT 5', async () => {
+    const topics = ['/mqtt/ask', '/device/bell/*/message/**'];
+    await cluster.settle(cluster.node('a').streams.define('urgent', { topics }));
+    const client = await connect('door');
+    await report(client, 'bell/door/event/pressed');
+    await rest();
+    const eventMs = await report(client, 'bell/door/event/pressed');
+    await rest();
+    client.publish('ask', 'time', 1, { properties: { responseTopic: 'answer' } });
+    const requestMs = await time(cluster, () => client.openCount === 0);
+    assert.ok(eventMs < 2 * beatMs && requestMs < 2 * beatMs, `${eventMs} and ${requestMs} ms`);
+  });
+
   it('keep the rate of a sender that waits for each acknowledgement, from its connect on', async () => {
     await rest();
     const client = await connect('fast');
@@ -196,8 +234,12 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
     await report(slow);
     await rest();
     const waitMs = await report(slow);
+    const [, before] = count(cluster);
+    await cluster.pass(2000);
+    const syncs = (count(cluster)[1] - before) / 2;
     stop();
-    assert.ok(waitMs > 150, `${waitMs} ms`);
+    // Each of its 50 reports a second needs four syncs. Without linger, the fleet alone needs about 690.
+    assert.ok(waitMs > 150 && syncs < 280, `${waitMs} ms, ${syncs} syncs a second`);
   });
 
   it('acknowledge at once when the device gets a command, because it may block until then', async () => {

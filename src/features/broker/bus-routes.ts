@@ -126,14 +126,10 @@ export class BusRoutes {
     this.#reached = 0;
     try {
       const { durablePublisher, confirm } = this.#deps;
-      if (
-        durablePublisher !== undefined &&
-        message.qos > 0 &&
-        (confirm === 'handled' || durablePublisher.isNeeded(busTopic))
-      ) {
+      if (durablePublisher !== undefined && this.#needsSinks(durablePublisher, message, busTopic)) {
         const own =
           id === undefined
-            ? { lingers: durablePublisher.pace?.mayLinger(message.publisher), ...options }
+            ? { lingers: mayLinger(durablePublisher, message), ...options }
             : { ...withMessageId(options, id, message.publisher), id };
         return this.#keep(
           message,
@@ -149,6 +145,11 @@ export class BusRoutes {
     } finally {
       this.#current = undefined;
     }
+  }
+
+  #needsSinks(sinks: DurablePublisher, { qos, publisher }: Message, busTopic: string): boolean {
+    if (qos > 0) return this.#deps.confirm === 'handled' || sinks.isNeeded(busTopic);
+    return sinks.pace?.holds(publisher) === true && sinks.isNeeded(busTopic);
   }
 
   /** What a client may read has changed. */
@@ -428,4 +429,12 @@ function toRefusal({ code }: ClusterError): number {
   if (code === 'invalid-value') return codes.payloadInvalid;
   if (code === 'unauthorized') return codes.notAuthorized;
   return code === 'too-large' ? codes.quota : codes.unspecified;
+}
+
+/** Somebody is waiting for a request or a response of MQTT 5, which may pass a rule or a bridge. */
+function mayLinger({ pace }: DurablePublisher, { publisher, properties }: Message): boolean {
+  if ((properties?.responseTopic ?? properties?.correlationData) === undefined)
+    return pace?.mayLinger(publisher) === true;
+  pace?.hurry(publisher);
+  return false;
 }

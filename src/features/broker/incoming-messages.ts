@@ -203,6 +203,7 @@ export class IncomingMessages {
     decoded: MessageOutcome | Promise<MessageOutcome>,
   ): Promise<number> {
     const { entry, terms, context, device } = this.#deps;
+    entry.hurry();
     const publish = (outcome: MessageOutcome): { readonly outcome: MessageOutcome; readonly published: Outcome } => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
       // In an object, so that the next message does not wait until this one is stored.

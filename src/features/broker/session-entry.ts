@@ -194,6 +194,11 @@ export class SessionEntry implements OfConnection, LastTopic {
     return this.#unannounced?.length ?? 0;
   }
 
+  /** Live subscribers are waiting for the outcome of its last message, so that must not linger. */
+  hurry(): void {
+    this.#deps.pace?.hurry(this.session.clientId);
+  }
+
   /** Publishes `subscribed` for the first new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
   announce(most = Infinity): void {
     const subscriptions = this.#unannounced?.splice(0, most) ?? [];

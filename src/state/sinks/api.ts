@@ -23,6 +23,8 @@ export interface SenderPace {
   mayLinger(sender: string): boolean;
   /** The sender connects, leaves or gets a command. Its waiting events go now, and its next ones do not linger. */
   hurry(sender: string): void;
+  /** An event of the sender lingers. A later one needs `keep` even without an acknowledgement, or it would reach the sinks first. */
+  holds(sender: string): boolean;
 }
 
 /** What the sender of one topic keeps for the durable publisher, which then looks for receivers only after a change. It begins with the revision -1. */

@@ -35,6 +35,8 @@ export class Linger implements SenderPace {
   #cancelFlush: CancelTimer | undefined;
   #cancelLive: CancelTimer | undefined;
   #arrivalMs = -Infinity;
+  #interruptedMs = -Infinity;
+  #pausedUntilMs = -Infinity;
   /** A moving average of the time between two senders that are in no hurry. */
   #gapMs: number;
   /** A moving average of the busy time from a flush to its first outcome. Until that is measured, batches count as expensive. */
@@ -51,8 +53,9 @@ export class Linger implements SenderPace {
   /** Enough reports come for a batch to have more than one. Otherwise waiting would save nothing. */
   get isOn(): boolean {
     const intervalMs = this.#intervalMs;
-    const silenceMs = this.#clock.now() - this.#arrivalMs;
-    return intervalMs > beatMs && this.#gapMs < intervalMs && silenceMs < quietLimits * this.#limitMs;
+    const nowMs = this.#clock.now();
+    if (nowMs < this.#pausedUntilMs || nowMs - this.#arrivalMs >= quietLimits * this.#limitMs) return false;
+    return intervalMs > beatMs && this.#gapMs < intervalMs;
   }
 
   /** What the bus gets as `later` for a lingering event. Live subscribers wait for one beat at most, and only if that saves writes. */
@@ -65,7 +68,7 @@ export class Linger implements SenderPace {
     const count = this.#held.get(sender);
     if (count === undefined && !(wasQuiet && this.#noteArrival())) return false;
     if (count === burstMax) {
-      this.flush();
+      this.#interrupt();
       return false;
     }
     if (this.#heldCount >= eventsMax) this.flush();
@@ -77,7 +80,11 @@ export class Linger implements SenderPace {
 
   hurry(sender: string): void {
     this.#noteActive(sender);
-    if (this.#held.has(sender)) this.flush();
+    if (this.holds(sender)) this.#interrupt();
+  }
+
+  holds(sender: string): boolean {
+    return this.#heldCount > 0 && this.#held.has(sender);
   }
 
   /** Runs a function with the next batch, once. */
@@ -124,6 +131,14 @@ export class Linger implements SenderPace {
     let intervalMs = this.#limitMs;
     while (intervalMs > 2 * beatMs && (intervalMs / 2) * busyShare >= this.#costMs) intervalMs /= 2;
     return intervalMs;
+  }
+
+  /** A fleet whose devices each end the batch, as by sending an event after each report, would get smaller batches than `Beat` gives it. */
+  #interrupt(): void {
+    const nowMs = this.#clock.now();
+    if (nowMs - this.#interruptedMs < beatMs) this.#pausedUntilMs = nowMs + quietLimits * this.#limitMs;
+    this.#interruptedMs = nowMs;
+    this.flush();
   }
 
   #plan(): void {

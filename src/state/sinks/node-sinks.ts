@@ -218,6 +218,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     for (const end of this.#ends) end();
     for (const queue of this.#queues.values()) queue.end(this.#stopped());
     this.#queues.clear();
+    this.pace.flush();
     this.#unchecked.settle(Infinity);
     this.#backlogs?.stop();
     this.#memory?.stop();

@@ -75,6 +75,19 @@ describe('the linger of reports', () => {
     assert.equal(state.batches, before + 1);
   });
 
+  it('leaves the reports to the beat while each sender ends the batch early', () => {
+    const { clock, linger, send, state, runFleet } = createNode();
+    const before = state.batches;
+    for (let at = 0; at < 500; at += 1) {
+      send(`meter ${at}`);
+      linger.hurry(`meter ${at}`);
+      clock.run(1);
+    }
+    assert.equal(state.batches - before, 2);
+    runFleet(1000);
+    assert.equal(runFleet(1000), 5);
+  });
+
   it('limits the size of a batch', () => {
     const { send, state } = createNode();
     const before = state.batches;

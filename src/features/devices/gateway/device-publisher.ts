@@ -137,7 +137,8 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timed = this.#toTimed(session.device, known, decoded);
     if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
-    const outcome = this.#publishPlain(session, toEvent(session, known, timed, message));
+    const event = toEvent(session, known, timed, message);
+    const outcome = this.#followLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
     // Nobody sends it again, so a slow subscriber must not hold back the latest values.
     if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
     return outcome;
@@ -161,12 +162,8 @@ export class DevicePublisher {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     const settle = timed.report && known?.attached.offer(timed.report);
     const event = toEvent(session, known, timed, message);
-    const isReport = timed.decoded.kind === 'report';
-    const pace = this.#deps.durablePublisher?.pace;
-    // An event, such as the press of a button, often makes a rule send a command.
-    if (!isReport) pace?.hurry(session.client.clientId);
-    const lingers = isReport && pace?.mayLinger(session.client.clientId);
-    const hints = { memo: isReport ? known : undefined, lingers };
+    const lingers = this.#mayLinger(session, timed.decoded);
+    const hints = { memo: timed.decoded.kind === 'report' ? known : undefined, lingers };
     const published = this.#keep(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
       timed.report && known?.attached.backUp?.(lingers),
@@ -181,6 +178,28 @@ export class DevicePublisher {
     }
     end(published);
     return published;
+  }
+
+  #mayLinger({ client }: Sender, { kind }: PublishedMessage): boolean {
+    const pace = this.#deps.durablePublisher?.pace;
+    if (kind === 'report') return pace?.mayLinger(client.clientId) === true;
+    // An event, such as the press of a button, often makes a rule send a command.
+    pace?.hurry(client.clientId);
+    return false;
+  }
+
+  /** Queues a message at QoS 0 behind a lingering one of its client. Returns `undefined` if there is none that it could overtake. */
+  #followLingering(
+    session: Sender,
+    event: DeviceEvent,
+    decoded: PublishedMessage,
+    message: TransportMessage,
+  ): 'taken' | undefined {
+    if (this.#deps.durablePublisher?.pace?.holds(session.client.clientId) !== true) return undefined;
+    const kept = this.#keep(event, { lingers: this.#mayLinger(session, decoded) }, decoded, message);
+    if (kept === undefined) return undefined;
+    void kept.then((outcome) => this.#onKept(session, event.topic, outcome));
+    return 'taken';
   }
 
   /** `end` runs before the transport acknowledges, also after a rejection. */
