@@ -15,6 +15,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.js';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { groupOnlyCapability } from '../cluster/bus/bypass-mark.js';
 import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
 import { clockCapability } from '../host/clock-watch.js';
 import {
@@ -274,6 +275,7 @@ function createLinks(
         relayCapability,
         clockCapability,
         groupAcksCapability,
+        groupOnlyCapability,
         objectHeadersCapability,
         partitionsCapability,
         jobStreamsCapability,

@@ -26,7 +26,7 @@ import { Admission } from './admission.js';
 import { Audience } from './audience.js';
 import { withoutMeta } from '../rpc/context-meta.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
-import type { BusBypass } from './bypass.js';
+import { aroundDelivery, type BusBypass, type SinkOptions } from './bypass.js';
 import { type ConfirmDeps, publishConfirmed } from './confirm.js';
 import { createBypass } from './create-bypass.js';
 import type {
@@ -451,7 +451,7 @@ export class BusCore implements EventBus {
   #open(
     patterns: string | readonly string[],
     handler: EventHandler,
-    options: SubscribeOptions,
+    options: SubscribeOptions & SinkOptions,
     onEnd?: (error: ClusterError | undefined) => void,
   ): BusSubscription {
     checkFunction('the handler', handler);
@@ -461,7 +461,7 @@ export class BusCore implements EventBus {
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
     const hook = (given: EventHandler): EventHandler =>
       hookHandler(this.#hooks, this.#inContext(given, resolved, order), resolved.id ?? String(order));
-    const hooked = hook(handler);
+    const hooked = options[aroundDelivery]?.(hook(handler)) ?? hook(handler);
     const withHook = resolved.awaited === undefined ? resolved : { ...resolved, awaited: hook(resolved.awaited) };
     const setup = { options: withHook, order, filter, onEnd, meter };
     const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);

@@ -6,6 +6,12 @@ import { hashText } from '../../core/hash.js';
  */
 export const bypassHeader = 'mqtt-bypass';
 
+/** The mark of an event that is only for the groups that its node was chosen for. All other subscriptions have had it. */
+export const groupOnlyMark = 'group-only';
+
+/** A peer without this capability would ignore `groupOnlyMark`, and deliver the event twice. */
+export const groupOnlyCapability = 'group-only-1';
+
 /** It names the topic, because a rule on an older node sees the header and copies it to its outputs. */
 export function createMark(topic: string, subscriptions: readonly string[]): string {
   return `${hashText(topic)}\n${subscriptions.join('\n')}\n`;

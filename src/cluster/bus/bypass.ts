@@ -30,8 +30,12 @@ export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler
 /** An option of `subscribe` for scalebus itself. The handler reports its failures, and throws only to tell the publisher. So they are no faults of the bus. */
 export const reportsFailures: unique symbol = Symbol.for('scalebus.reportsFailures');
 
-/** The options that have `awaitedHandler` and `reportsFailures`. */
+/** An option of `subscribe` for scalebus itself. It wraps the handler together with the hook `onDeliver`, so it sees each event as it has arrived. */
+export const aroundDelivery: unique symbol = Symbol.for('scalebus.aroundDelivery');
+
+/** The options of `subscribe` for scalebus itself. */
 export interface SinkOptions {
+  readonly [aroundDelivery]?: (deliver: EventHandler) => EventHandler;
   readonly [reportsFailures]?: true;
   readonly [awaitedHandler]?: EventHandler;
 }
@@ -51,6 +55,11 @@ export interface BusBypass {
     options: ConfirmOptions,
     choose: ChooseBypassed,
   ): Receipt | Promise<ConfirmReport>;
+  /**
+   * Gives an event that a member has left behind to another member of its group and to nobody else, and waits until it is handled.
+   * `except` MUST name the nodes without `groupOnlyCapability`. Rejects with `too-large` if the headers have no space for the mark.
+   */
+  passOn(event: BusEvent, group: string, except: readonly string[], timeoutMs: number): Promise<ConfirmReport>;
   /** The node whose member of a group would get an event now. `except` names other nodes that are not chosen. */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined;
   /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. `undefined` without that hook. */

@@ -16,7 +16,7 @@ export interface ConfirmDeps {
 
 /** Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection. */
 export function publishConfirmed(
-  publisher: Publisher,
+  publisher: Pick<Publisher, 'publishHere' | 'publishWatched'>,
   deps: ConfirmDeps,
   { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,

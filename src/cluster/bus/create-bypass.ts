@@ -34,6 +34,18 @@ export function createBypass(deps: BypassDeps): BusBypass {
       core.onPublished?.(topic);
       return sent;
     },
+    passOn: (event, group, except, timeoutMs) => {
+      checkRunning();
+      return publishConfirmed(
+        {
+          publishHere: () => undefined,
+          publishWatched: (_topic, _value, _options, watch) => publisher.passOn(event, group, except, watch),
+        },
+        deps,
+        { topic: event.topic, value: event.value },
+        { level: 'handled', timeoutMs },
+      );
+    },
     findMember: (...choice) => publisher.findMember(...choice),
     viewOf: onDeliver && ((event, id) => assertAtOnce('onDeliver', onDeliver(event, id))),
   };

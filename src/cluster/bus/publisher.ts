@@ -2,14 +2,15 @@ import { after, type Clock } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Random } from '../../core/random.js';
 import { findBusTenant } from '../../core/tenant-names.js';
-import { parsePattern } from '../../core/topic.js';
+import { findTopicFault, parsePattern } from '../../core/topic.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
-import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
+import type { BusEvent, CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
 import { type Bypassed, type ChooseBypassed, leaveOut } from './bypass.js';
-import { bypassHeader } from './bypass-mark.js';
+import { bypassHeader, groupOnlyMark } from './bypass-mark.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
 import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
+import { checkHeaderTexts } from './event-options.js';
 import type { ExplainedGroup } from './explain.js';
 import { Barrier } from './barrier.js';
 import { assertAllowed, assertAtOnce, type BusHooks, type Draft } from './hooks.js';
@@ -146,6 +147,23 @@ export class Publisher {
     return this.#publishWide(this.#toWide(draft, evaluated, choose), evaluated);
   }
 
+  /** See `BusBypass.passOn`. */
+  passOn({ topic, value, headers }: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
+    checkHeaderTexts({ [bypassHeader]: groupOnlyMark, ...headers });
+    const broadcast = findTopicFault(topic) !== undefined;
+    const wide = { topic, broadcast, options: { headers }, watch, mark: groupOnlyMark };
+    const { sent, isLocal, done } = this.#sendAgain(wide, value, [group], new Set(except));
+    watch.done?.hold();
+    done?.whenOpen(() => watch.done?.settle(done.failed === 0));
+    done?.settle(true);
+    return {
+      receipt: { ...emptyReceipt, local: Number(isLocal), nodes: sent.nodes },
+      accepted: sent.accepted,
+      refused: sent.refused,
+      regroup: (groups, lost) => this.#sendAgain(wide, value, groups, new Set([...except, ...lost])),
+    };
+  }
+
   /** See `BusBypass.findMember`. */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
     const here = findGroup(this.#delivery.find(topic).match.own.groups, group);
@@ -264,11 +282,17 @@ export class Publisher {
   }
 
   /** Chooses other members for groups whose copy certainly never arrived; leaves out the lost nodes. */
-  #sendAgain(wide: WideEvent, value: unknown, groups: readonly string[], lost: ReadonlySet<string>): Regrouped {
+  #sendAgain(
+    wide: Omit<WideEvent, 'recipients' | 'route'>,
+    value: unknown,
+    groups: readonly string[],
+    lost: ReadonlySet<string>,
+  ): Regrouped {
     if (groups.length === 0 || this.#outlet === undefined) return nothingRegrouped;
     const names = new Set(groups);
-    const recipients = this.#delivery.find(wide.topic).match.own;
-    const route = this.#outlet.find(wide.topic);
+    const patterns = wide.broadcast ? parsePattern(wide.topic) : undefined;
+    const recipients = (patterns ? this.#delivery.findOverlap(patterns) : this.#delivery.find(wide.topic).match).own;
+    const route = patterns ? this.#outlet.findOverlap(patterns) : this.#outlet.find(wide.topic);
     const again: WideEvent = {
       ...wide,
       recipients: {

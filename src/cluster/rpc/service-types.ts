@@ -85,6 +85,9 @@ export type CustomSelect = (candidates: readonly SelectCandidate[]) => SelectCan
 /** How the instance for a call is chosen: by a built-in strategy or by a function. */
 export type Select = Strategy | CustomSelect;
 
+/** An option for scalebus itself: a handler passes its own call on. The call keeps its `meta`, and inherits no deadline. */
+export const passedOn: unique symbol = Symbol('passedOn');
+
 /** Options of one call. A retry reads them again, so do not change them until the call has ended. */
 export interface CallOptions {
   /**
@@ -111,6 +114,8 @@ export interface CallOptions {
   readonly instanceId?: string;
   /** Calls only instances that have all of these tags. */
   readonly tags?: Readonly<Record<string, string>>;
+  /** @internal */
+  readonly [passedOn]?: true;
   /** @internal */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
 }

@@ -1,11 +1,16 @@
 import { call, defineService, oneWay } from '../../cluster/rpc/contract.js';
-import { notExecuted } from '../../cluster/rpc/not-executed.js';
-import type { CallContext } from '../../cluster/rpc/service-types.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
+import { isNotExecuted, notExecuted } from '../../cluster/rpc/not-executed.js';
+import { type CallContext, passedOn, type ServiceClient } from '../../cluster/rpc/service-types.js';
+import { callerHeader } from '../../cluster/access/system-names.js';
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
+import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster/bus/bypass.js';
+import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.js';
 import type { CancelTimer } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { every } from '../../core/time/every.js';
+import { sleep } from '../../core/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import type { Delivery } from '../../state/streams/api.js';
@@ -14,7 +19,13 @@ import { streams } from '../../state/streams/feature.js';
 import { jobs } from '../jobs/feature.js';
 import type { Take } from './options.js';
 import { isKeep, type WorkId } from './work-rights.js';
+import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
+
+/** Workers often die together, and a one-way call to one that is gone would be lost. So it waits until their nodes have withdrawn them. */
+const withdrawalsMs = 250;
+/** An event that is passed on may take longer, but its publisher then hears of a failure. */
+const passOnMs = 60_000;
 
 /** An ordinary handler that offers its work to a session. */
 export interface WorkSource {
@@ -147,36 +158,91 @@ function consume(
   };
 }
 
-function serve({ host, take, id }: SourceParts, session: WorkerSession): WorkSource {
+function serve(parts: SourceParts, session: WorkerSession): WorkSource {
+  const { host, take, id } = parts;
   const { version = '', methods: answering = [], oneWay: silent = [] } = take;
-  const handle = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
-    toResult(await session.offer({ task: { attempt: 1, method, headers, value }, signal }));
   const names = [...answering, ...silent];
   const methods = Object.fromEntries(
     names.map((name) => [name, silent.includes(name) ? oneWay<unknown>() : call<unknown, unknown>()]),
   );
-  const handlers = Object.fromEntries(names.map((name) => [name, handle]));
-  const served = host.rpc.register(defineService(id.name, { version, methods }), handlers, {
-    id: `worker.${id.worker}`,
-  });
+  const contract = defineService(id.name, { version, methods });
+  const drop = createDropReport(parts);
+  let withdrawals: Promise<void> | undefined;
+  let client: ServiceClient<typeof methods> | undefined;
+  const answer = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
+    toResult(await session.offer({ task: { attempt: 1, method, headers, value }, signal }));
+  const accept = async (value: unknown, { method, headers, caller }: CallContext): Promise<unknown> => {
+    // Without the signal, because the deadline would drop a waiting call and nobody would hear of it.
+    const outcome = await session.offer({ task: { attempt: 1, method, headers, value } });
+    if (outcome.kind !== 'returned') return toResult(outcome);
+    if (session.isOpen) return drop(outcome.error);
+    if (!host.stopping.aborted) await (withdrawals ??= sleep(host.parts.clock, withdrawalsMs));
+    client ??= host.rpc.client(contract);
+    return client[method]?.(value, { headers: { ...headers, [callerHeader]: caller }, [passedOn]: true }).catch(drop);
+  };
+  const handlers = Object.fromEntries(names.map((name) => [name, silent.includes(name) ? accept : answer]));
+  const served = host.rpc.register(contract, handlers, { id: `worker.${id.worker}` });
   return { withdraw: () => served.stop() };
 }
 
-function join({ host, take, id, caller }: SourceParts, session: WorkerSession): WorkSource {
+function join(parts: SourceParts, session: WorkerSession): WorkSource {
+  const { host, take, id, caller } = parts;
+  const drop = createDropReport(parts);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
     if (!caller.principal.allows('receive', { topic, value })) {
       const error = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
       session.close(error);
+      // It is not passed on, or it would end one worker after the other.
       throw error;
     }
     return toResult(await session.offer({ task: { attempt: 1, topic, headers, value } }));
   };
-  const subscription = host.bus.subscribe(take.topics ?? [], handle, {
+  // It throws for a publisher that waits for the handler.
+  const recover = async (event: BusEvent, error: unknown): Promise<void> => {
+    if (!isNotExecuted(error)) {
+      host.parts.logger.warn('a worker failed, and its event is lost', { group: id.name, topic: event.topic, error });
+      throw error;
+    }
+    const isHandled = await (session.isOpen ? Promise.reject(error) : passOn(parts, event)).catch(drop);
+    if (isHandled !== true) throw error;
+  };
+  const options: SubscribeOptions & SinkOptions = {
     group: { name: id.name, strategy: take.strategy ?? 'random' },
     // Events wait in the session, which still sends them in a graceful stop. A subscription would drop them.
     concurrencyMax: session.concurrency + waitingTasksMax + 1,
-  });
+    [reportsFailures]: true,
+    [aroundDelivery]: (deliver) => async (event) => {
+      try {
+        await deliver(event);
+      } catch (error) {
+        await recover(event, error);
+      }
+    },
+  };
+  const subscription = host.bus.subscribe(take.topics ?? [], handle, options);
   return { withdraw: () => subscription.stop() };
+}
+
+/** Says whether another member has handled the event. Rejects if none has got it. */
+async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
+  const { bus, links } = host.clusterParts;
+  const earlier = links.links().flatMap(({ peer }) => (peer.capabilities.has(groupOnlyCapability) ? [] : peer.name));
+  const { confirmed, missing } = await bus.bypass.passOn(event, id.name, earlier, passOnMs);
+  if (confirmed.length > 0) return true;
+  // The other node reports a failure of its handler, and the bus reports a lost link.
+  const isTaken = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');
+  if (isTaken) return false;
+  throw new ClusterError('no-responders', 'no other member of the group takes the event');
+}
+
+function createDropReport({ host, id }: SourceParts): (error: unknown) => void {
+  const { clock, logger, metrics } = host.parts;
+  const log = new FaultLog(clock, logger);
+  const dropped = workerMetrics.dropped.in(metrics);
+  return (error) => {
+    dropped.add(1);
+    log.warn('events or one-way calls for a worker are dropped: run more workers', id.name, { work: id.name, error });
+  };
 }
 
 function toResult(outcome: Outcome): unknown {

@@ -5,6 +5,7 @@ import { openConsole } from '../../../src/console/open-console.js';
 import { CancelSource } from '../../../src/core/cancel.js';
 import { textToBytes } from '../../../src/core/text.js';
 import type { SettledTask, WorkTask } from '../../../src/features/workers/api.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { sentToText } from '../../console/sent-text.js';
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
@@ -28,10 +29,11 @@ export class WorkerSite extends Plant {
   user = 'all';
   readonly #apps = new Map<string, ConsoleApp>();
 
-  static async open(hasDisks: boolean): Promise<WorkerSite> {
+  static async open(hasDisks: boolean, options: NodeOptions = {}): Promise<WorkerSite> {
     const site = new WorkerSite(1, ['a', 'b', 'c']);
     for (const name of ['a', 'b', 'c']) {
       const node = await site.add(name, {
+        ...options,
         accounts: { all, narrow },
         ...((name === 'a' || hasDisks) && { data: 'data' }),
         ...(hasDisks && { copies: 3 as const }),

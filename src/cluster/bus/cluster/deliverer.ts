@@ -6,7 +6,7 @@ import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.js'
 import { type EventHead, handledCode } from '../machine/bus-frame.js';
 import type { BusCore } from '../bus-core.js';
 import type { BusMetrics } from '../bus-metrics.js';
-import { bypassHeader } from '../bypass-mark.js';
+import { bypassHeader, groupOnlyMark } from '../bypass-mark.js';
 import { type EventMetadata, noHeaders, SharedEvent } from '../event.js';
 import { Barrier } from '../barrier.js';
 import type { ArrivedEvent, DecodedValue } from '../lanes/in-lane.js';
@@ -92,7 +92,8 @@ export class Deliverer {
   }
 
   #findRecipients(arrived: ArrivedEvent): Recipients {
-    return this.#findPlan(arrived)?.foreign ?? noRecipients;
+    const all = this.#findPlan(arrived)?.foreign ?? noRecipients;
+    return arrived.head.headers?.[bypassHeader] === groupOnlyMark ? { ...noRecipients, groups: all.groups } : all;
   }
 
   #findPlan({ topic, head }: ArrivedEvent): DeliveryPlan | undefined {

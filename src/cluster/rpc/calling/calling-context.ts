@@ -20,7 +20,7 @@ import type { LiveList } from '../../../core/collections/live-list.js';
 import type { ServerEnd } from '../remote-error.js';
 import type { CallCounters } from '../rpc-metrics.js';
 import type { RpcServer } from '../serving/rpc-server.js';
-import type { CallOptions, Select } from '../service-types.js';
+import { type CallOptions, passedOn, type Select } from '../service-types.js';
 import type { LocalCheck } from './local-check.js';
 import type { Target } from './target.js';
 import type { TargetPool } from './target-pool.js';
@@ -89,6 +89,7 @@ export interface CallPlan {
 
 /** Plans a call, with what it inherits. Returns an error when the call cannot begin. */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
+  if (options[passedOn] === true) return planBelow(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;
   if (contexts !== undefined && !isSystemService(method.service)) {
     return planInContext(method, contexts.addMeta(options), defaultMs, contexts);

@@ -134,7 +134,8 @@ export class RpcServer {
   beginLocal(known: FoundRoute, kind: MethodKind, head: CallHead, port: AnswerPort): ServedCall | ClusterError {
     const found = this.#findCached(known, kind, head, true);
     if (found instanceof ClusterError) return found;
-    return new ServedCall(this.#deps.shared, isFromOutside(head) ? withOptionalNulls(found) : found, head, port);
+    if (!isFromOutside(head)) return new ServedCall(this.#deps.shared, found, head, port);
+    return new ServedCall(this.#deps.shared, withOptionalNulls(found), withCaller(head, true), port);
   }
 
   #accept(incoming: IncomingStream): StreamSink {
@@ -148,7 +149,12 @@ export class RpcServer {
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : this.#codecOf(stream.link);
     if (!isFromOutside(request)) return this.#begin(incoming, method, request, codec);
-    return this.#begin(incoming, withOptionalNulls(method), withCaller(request, stream.link), codec);
+    return this.#begin(
+      incoming,
+      withOptionalNulls(method),
+      withCaller(request, stream.link.peer.role === 'peer'),
+      codec,
+    );
   }
 
   #acceptForeign(incoming: IncomingStream): StreamSink {
@@ -391,10 +397,10 @@ function isFromOutside({ headers }: CallHead): boolean {
 }
 
 /** Only a member names another caller, and not for an edge. The header goes, so that a handler does not pass it on. */
-function withCaller(head: CallHead, { peer }: Link): CallHead {
+function withCaller(head: CallHead, isMember: boolean): CallHead {
   const { [callerHeader]: caller, ...headers } = head.headers ?? {};
   if (caller === undefined) return head;
-  return { ...head, headers, ...(peer.role === 'peer' && !(viaHeader in headers) && { caller }) };
+  return { ...head, headers, ...(isMember && !(viaHeader in headers) && { caller }) };
 }
 
 function firstOf<T>(items: ReadonlyMap<string, T> | undefined): T | undefined {
