@@ -175,6 +175,25 @@ describe('workers over HTTP', function suite() {
       assert.deepEqual([await site.tell(worker.tasks[0]), seen(other)], ['ok', 'b#1']);
     });
 
+    for (const definition of [{}, { partitions: 3 }]) {
+      it(`use no attempt for an event in transit from the stream ${JSON.stringify(definition)}`, async () => {
+        const stream = await append([], definition);
+        const { clock } = site.node('b').parts;
+        const attempts: number[] = [];
+        for (let delayMs = 0; delayMs < 10; delayMs += 0.5) {
+          const poll = await site.take({ ...consumer, wait: '5s' });
+          await site.settle(Promise.all([stream.append('a'), sleep(clock, delayMs).then(() => poll.gone.cancel())]));
+          const next = await site.take({ ...consumer, wait: '2s' });
+          await site.pass(2000);
+          for (const task of [...poll.tasks, ...next.tasks]) {
+            attempts.push(task.attempt);
+            await site.tell(task);
+          }
+        }
+        assert.equal(attempts.join(''), '1'.repeat(20));
+      });
+    }
+
     it('settle at a node that stops', async () => {
       await append(['a', 'b']);
       const worker = await site.take({ ...consumer, concurrency: 2 });

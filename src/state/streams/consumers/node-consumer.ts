@@ -121,6 +121,8 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   #lastGiven: number | undefined;
   /** Settlements that the leader has not answered. */
   #settling = 0;
+  /** The leader may still hold an event that the program has seen, so that attempt must count. */
+  #hasAbandoned = false;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts) {
     const running = parts.bus && consumersOf(parts.bus);
@@ -154,7 +156,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     const oldestMs = this.#clock.now() - toRules(this.#request.settings).ackWaitMs;
     const inHand = this.#waiting === undefined ? this.#lastGiven : undefined;
     for (const [sequence, sinceMs] of this.#unsettled) {
-      if (sinceMs < oldestMs && sequence !== inHand) this.#unsettled.delete(sequence);
+      if (sinceMs >= oldestMs || sequence === inHand) continue;
+      this.#unsettled.delete(sequence);
+      this.#hasAbandoned = true;
     }
     if (this.#waiting !== undefined) void this.#close();
   }
@@ -178,7 +182,10 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
 
   return(): Promise<IteratorResult<Delivery, undefined>> {
     // A loop that breaks off gives its events up. RxJS also calls this after the end, while its operators still work.
-    if (!this.#isClosed) this.#unsettled.clear();
+    if (!this.#isClosed && this.#unsettled.size > 0) {
+      this.#unsettled.clear();
+      this.#hasAbandoned = true;
+    }
     return this.#close();
   }
 
@@ -197,6 +204,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     this.#settling += 1;
     try {
       await this.#session.settle(settlement);
+    } catch (error) {
+      this.#hasAbandoned = true;
+      throw error;
     } finally {
       this.#settling -= 1;
       this.#onProgress();
@@ -207,7 +217,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     this.#running?.onProgress?.();
     if (!this.#isClosed || (this.#isDraining && this.openCount > 0)) return;
     this.#running?.all.delete(this);
-    this.#session.stop();
+    this.#session.stop(!this.#hasAbandoned && this.openCount === 0);
   }
 
   #add(event: Delivery): void {
