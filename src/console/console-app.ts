@@ -8,8 +8,10 @@ import { waitMaxMs } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import { every } from '../core/time/every.js';
 import type { Metrics } from '../io/metrics/api.js';
+import { shortenKey } from '../io/nodejs/shorten-key.js';
 import type { InvokeOptions } from '../cluster/rpc/api.js';
 import { duration } from '../config/kinds.js';
+import type { AuditChange } from '../host/audit-log.js';
 import { readinessOf } from '../host/readiness.js';
 import { ask } from '../host/operations/ask-nodes.js';
 import { findSubject } from '../host/operations/audit-rule.js';
@@ -35,6 +37,7 @@ import {
 } from './http-message.js';
 import { pageAnswer, type ReadPage } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
+import { KeyLimit } from '../core/time/rate-limit.js';
 import { SliceQueue } from '../core/time/slices.js';
 import { TurnBudget } from '../core/time/turn-budget.js';
 import { checkQuery, prepareJson, readBody, readJson, readQuery, refuseMisplaced } from './read-input.js';
@@ -85,12 +88,15 @@ const viewersOfTenantMax = 50;
 const shortBodyBytesMax = 65_536;
 /** The bytes of the requests that begin in one turn of the event loop, and what each counts besides its body. */
 const [turnBytes, requestBytes] = [100_000, 8192];
+/** The same poll is recorded again after this time, or earlier if there are more different ones than this. */
+const [pollAuditMs, auditedPollsMax] = [3_600_000, 10_000];
 
 /** Answers the HTTP requests of the console. It knows no socket. */
 export class ConsoleApp {
   readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
   readonly #viewers = new Set<Caller>();
+  readonly #polls = new KeyLimit(pollAuditMs, auditedPollsMax);
   readonly #budget: TurnBudget;
   readonly #longBodies: SliceQueue;
 
@@ -243,8 +249,17 @@ export class ConsoleApp {
         // The requests of producers must not push those of administrators out of the log.
         const isCommon = right === undefined || findNamedRight(operation, caller) !== undefined;
         const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
-        this.#parts.audit.record({ ...caller.author, from: request.from, ...change, result }, kind);
+        const entry = { ...caller.author, from: request.from, ...change, result };
+        if (audit.isPolled === true) this.#recordPoll(entry);
+        else this.#parts.audit.record(entry, kind);
       }
+    }
+  }
+
+  #recordPoll(entry: AuditChange): void {
+    const { audit, clock } = this.#parts;
+    if (entry.result === 'unauthorized' || this.#polls.take(shortenKey(JSON.stringify(entry)), clock.now())) {
+      audit.record(entry);
     }
   }
 

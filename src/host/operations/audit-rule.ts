@@ -13,6 +13,8 @@ export interface AuditRule {
   readonly subject: readonly SubjectField[];
   /** Programs and imports ask by the thousand, which must not push out the changes of administrators. */
   readonly isFrequent?: true;
+  /** Programs repeat the same request all day, so a console records it once an hour, unless it lacks permission. */
+  readonly isPolled?: true;
   /** The answer is a commit of resources, which says best what has changed. */
   readonly isCommit?: true;
   /** The method takes a name, or a list of names, in place of an object. For other methods a text is a mistake, and may hold a password. */

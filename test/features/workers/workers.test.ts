@@ -3,6 +3,7 @@ import { call, defineService, oneWay } from '../../../src/cluster/rpc/contract.j
 import { defineError } from '../../../src/cluster/rpc/define-error.js';
 import { readField } from '../../../src/core/errors.js';
 import { sleep } from '../../../src/core/time/waiting.js';
+import { auditOf } from '../../../src/host/node-audit.js';
 import { key, type Taken, WorkerSite } from './worker-site.js';
 
 const seen = ({ tasks }: Taken): string => tasks.map(({ value, attempt }) => `${String(value)}#${attempt}`).join(' ');
@@ -292,6 +293,21 @@ describe('workers over HTTP', function suite() {
       await site.pass(100);
       assert.deepEqual([worker.events, worker.tasks], [['failed'], []]);
     });
+  });
+
+  it('leave one audit entry for many polls, and one for each refusal', async () => {
+    await append(['a', 'b', 'c']);
+    site.user = 'narrow';
+    for (let round = 0; round < 3; round += 1) {
+      await site.tell((await site.take({ ...consumer, limit: 1 })).tasks[0], {}, 'b');
+      await site.statusOf('take', { job: 'other' });
+    }
+    await site.take({ job: 'own' });
+    const entries = auditOf(site.node('b')).read('work/', 100);
+    assert.deepEqual(
+      entries.map(({ subject }) => subject),
+      ['own', 'other', 'other', 'other', 'orders own'],
+    );
   });
 
   it('are refused without their permission, and for wrong input', async () => {
