@@ -105,7 +105,9 @@ function createDashboard(metrics: readonly ListedMetric[]): object {
   };
 }
 
-function toTargets({ name, labels }: ListedMetric): readonly object[] {
+function toTargets({ name, labels: exposed }: ListedMetric): readonly object[] {
+  // By default, Prometheus renames the labels that clash with those of its target.
+  const labels = exposed.map((label) => (label === 'job' || label === 'instance' ? `exported_${label}` : label));
   const [isCounter, isHistogram] = [name.endsWith('_total'), name.endsWith('_duration_seconds')];
   const series = `${name}${isHistogram ? '_bucket' : ''}{job="$job",instance=~"$instance"}`;
   const by = (isCounter || isHistogram) && labels.length > 0 ? labels : ['instance', 'process', ...labels];

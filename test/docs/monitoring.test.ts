@@ -13,6 +13,10 @@ describe('the files for monitoring', () => {
     }
   });
 
+  it('use the name that Prometheus gives to a label that clashes with its own', () => {
+    assert.match(read('deploy/grafana-dashboard.json'), /by \(exported_job, outcome\) \(rate\(scalebus_job_attempts/);
+  });
+
   it('have alerts that use only listed metrics, labels and values', () => {
     const metrics = readMetrics(page);
     const uses = [...read('deploy/prometheus-alerts.yaml').matchAll(/(scalebus_\w+)(?:\{(\w+)=~?"(.*?)"\})?/g)];
