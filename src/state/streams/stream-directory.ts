@@ -70,6 +70,8 @@ const wishRow = '$wish ';
  * others remember it until they stop.
  */
 export class StreamDirectory {
+  /** Grows when `dataNodes` or a wish of any node may have changed. */
+  nodesRevision = 0;
   readonly #self: string;
   readonly #table: SharedTable;
   readonly #memory: PlaceMemory;
@@ -89,7 +91,10 @@ export class StreamDirectory {
     for (const name of this.names()) this.find(name);
     this.#unlisten = table.listen((change) => {
       if (change.kind === 'gone') this.#found.clear();
-      if (change.kind === 'gone' || isNodeRow(change.key)) return;
+      if (change.kind === 'gone' || isNodeRow(change.key)) {
+        this.nodesRevision += 1;
+        return;
+      }
       this.#found.delete(change.key);
       const place = this.find(change.key);
       // The leader is there and has removed it. A replicated stream may only be moving.
@@ -170,8 +175,10 @@ export class StreamDirectory {
   wishForLeader(name: string): () => void {
     this.#table.set(wishRow + name, emptyBytes);
     this.#ownWishes.add(name);
+    this.nodesRevision += 1;
     return () => {
       this.#ownWishes.delete(name);
+      this.nodesRevision += 1;
       this.#table.remove(wishRow + name);
     };
   }

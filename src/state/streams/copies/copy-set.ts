@@ -48,6 +48,8 @@ const quietMs = 10_000;
 export const idleMs = 600_000;
 /** For this time after its answer, the registry counts as working. */
 const entryFreshMs = 1000;
+/** A steady stream notices within this time what its directory does not announce, such as zones that begin to count. */
+const reconcileMs = 5000;
 /** The pause after a move of a partition that has failed. A disk that it has filled needs a person. */
 const moveAgainMs = { disk: 600_000, other: 10_000 };
 
@@ -85,6 +87,8 @@ export class CopySet {
   #entrySeenAtMs = Number.NEGATIVE_INFINITY;
   #move: PartitionMove | undefined;
   #movesAgainAtMs = Number.NEGATIVE_INFINITY;
+  #nodesRevision = 0;
+  #reconcileAtMs = Number.NEGATIVE_INFINITY;
   #hasWarned = false;
   /** The last follower that has failed since the stream was full, and the time from which that is worth a warning. */
   #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
@@ -172,8 +176,28 @@ export class CopySet {
   }
 
   tick(): void {
-    this.#resting.clear();
+    const { clock, directory } = this.#parts;
     const degraded = this.#findDegraded();
+    const isSteady = degraded.length === 0 && this.#isSteady;
+    if (!isSteady || directory.nodesRevision !== this.#nodesRevision || clock.now() >= this.#reconcileAtMs) {
+      this.#nodesRevision = directory.nodesRevision;
+      this.#reconcileAtMs = clock.now() + (isSteady ? reconcileMs : 0);
+      this.#reconcile(degraded);
+    }
+    this.wake();
+  }
+
+  /** True if the stream has its followers, and nothing is under way or waits for a time. */
+  get #isSteady(): boolean {
+    if (!this.isFull || this.#isInDoubt || this.#isLeaving || this.#wishes.isPending) return false;
+    if (this.#resting.size > 0 || this.#avoided.length > 0) return false;
+    for (const { sender } of this.#copies.values()) if (sender.isOverdue) return false;
+    return this.#move === undefined && this.#lack === undefined;
+  }
+
+  /** Compares the followers with those that the stream should have. */
+  #reconcile(degraded: readonly string[]): void {
+    this.#resting.clear();
     this.#wishes.look(this.#isLeaving, degraded);
     this.#avoided = degraded.filter((name) => !this.#wishes.nodes.includes(name));
     for (const copy of this.#copies.values()) {
@@ -185,7 +209,6 @@ export class CopySet {
     if (this.isFull) this.#lack = undefined;
     this.#warnOfLack();
     this.#review();
-    this.wake();
   }
 
   /** Takes a follower off the list that has lost files. Without new records, the leader would not notice that. */

@@ -16,6 +16,11 @@ export class LeaderWishes {
     this.#parts = parts;
   }
 
+  /** True if the last look has found a wish, also one that is too new for `nodes`. */
+  get isPending(): boolean {
+    return this.#sinceMs !== undefined;
+  }
+
   /** Sets `nodes`, which has `avoided` ones only if no other node has the work. A node that stops hands over in its own way. */
   look(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;
