@@ -60,8 +60,10 @@ export class RecordBytes {
       allBytes += bytes;
       this.#largestBytes = Math.max(this.#largestBytes, bytes);
     }
+    // Reading the resident size opens a file, and `shareOf` ignores it while the records are few.
+    const residentBytes = allBytes / memory.limitBytes < ownedShares.some ? 0 : memory.residentBytes;
     // Capacity must stay for the records of a node that fails, and the state store holds each a second time.
-    const inMemory = { bytes: memory.residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
+    const inMemory = { bytes: residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
     this.#share = Math.max(shareOf(inMemory, allBytes), store === undefined ? 0 : shareOf(store, allBytes));
   }
 

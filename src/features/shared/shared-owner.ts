@@ -59,6 +59,7 @@ export class SharedOwner {
   #tick(): void {
     if (this.#isStopping && this.#slots.size === 0) return this.#ticker.stop();
     for (const slot of this.#role.owned()) {
+      if (this.#slots.get(slot)?.isIdle === true) continue;
       if (this.#role.isServing(slot)) this.#sweep(slot);
       else this.#slots.get(slot)?.wakeAll();
     }

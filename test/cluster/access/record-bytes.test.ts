@@ -31,4 +31,23 @@ describe('the bytes of the records of devices', () => {
     records.release(0);
     assert.equal(refusedAt(990), '');
   });
+
+  it('need no reading of the resident size while they are few', () => {
+    const records = new RecordBytes();
+    let readings = 0;
+    const memory = {
+      externalBytes: 0,
+      limitBytes: 1000,
+      get residentBytes() {
+        readings += 1;
+        return 500;
+      },
+    };
+    const counts = [24, 1].map((bytes) => {
+      records.add(0, undefined, bytes);
+      records.measure(memory);
+      return readings;
+    });
+    assert.deepEqual(counts, [0, 1]);
+  });
 });

@@ -22,7 +22,6 @@ import {
 } from '../machine/slot/commands.js';
 import type { JobRecord } from '../machine/slot/records.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
-import { readSlots } from '../machine/slot/slot-lists.js';
 import { SlotRoutes } from '../machine/slot/slot-routes.js';
 import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.js';
 import type { Placement } from '../../../state/placement/api.js';
@@ -189,6 +188,7 @@ export class BrokerCluster {
     if (isSame) return;
     this.#ticker.wake();
     this.missing.onBrokers();
+    this.#slots.onBrokers();
     for (const node of added) {
       for (const slot of this.#slots.role.owned()) this.notices.send(node, { kind: 'moved', slot });
     }
@@ -331,9 +331,7 @@ export class BrokerCluster {
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
     this.#ticker.wake();
     if (request.kind === 'commands') return this.#slots.serve(request, node);
-    if (request.kind === 'sessions' || request.kind === 'messages') {
-      return Promise.resolve(readSlots(this.#slots.served(), request));
-    }
+    if (request.kind === 'sessions' || request.kind === 'messages') return Promise.resolve(this.#slots.list(request));
     if (request.kind === 'retained') {
       return this.retainedWrites.serve(request.slots).then((answer) => ({ confirmed: [], answers: [answer] }));
     }

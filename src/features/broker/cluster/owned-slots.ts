@@ -7,12 +7,13 @@ import { TurnBudget } from '../../../core/time/turn-budget.js';
 import { endsInTime } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { Answer, CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
+import type { Answer, CommandsRequest, ListRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
 import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
+import { readSlots } from '../machine/slot/slot-lists.js';
 import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
@@ -66,6 +67,10 @@ interface Owned {
   membersKnown: Promise<void> | undefined;
   /** The version of the revocations that it was checked against. */
   checked: number;
+  /** The wall time of its next deadline; 0 if the next tick must find that out. */
+  dueMs: number;
+  /** Every tick visits it, because it has a gap or members of shared subscriptions, which depend on other nodes and slots. */
+  isPolled: boolean;
 }
 
 /** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
@@ -88,6 +93,7 @@ export class OwnedSlots {
   readonly #loadBudget: TurnBudget;
   #missingSince = new Map<string, number>();
   #sweepAt = 0;
+  #visitAllAt = Number.NEGATIVE_INFINITY;
 
   constructor(deps: OwnedSlotsDeps) {
     const { placement, limits, clock, notices } = deps;
@@ -178,6 +184,13 @@ export class OwnedSlots {
     return [...this.role.owned()].flatMap((index) => this.#find(index)?.slot ?? []);
   }
 
+  /** See `readSlots`. Ticks skip quiet slots, so these need the time to leave out expired messages. */
+  list(request: ListRequest): PeerReply {
+    const slots = this.served();
+    for (const slot of slots) slot.setTime(this.#deps.clock.wallMs());
+    return readSlots(slots, request);
+  }
+
   /** True if this node owns the client id, and no such effect of the client is on its way. */
   isDone(effect: Effect, clientId: string): boolean {
     const owned = this.#find(this.role.slotOf(clientId));
@@ -194,7 +207,12 @@ export class OwnedSlots {
     this.#commit(owned);
   }
 
-  /** Does what is due, and sweeps the next `sweeps` slots. */
+  /** The brokers have changed, so any slot may have lost clients. */
+  onBrokers(): void {
+    this.#visitAllAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Visits the slots that have changed or are due, and sweeps the next `sweeps` slots. */
   tick(sweeps = 1): void {
     const { clock, host, revoked } = this.#deps;
     revoked.tick();
@@ -211,25 +229,35 @@ export class OwnedSlots {
     this.#sweepAt = (this.#sweepAt + sweeps) % slots;
     let dueMs = Number.POSITIVE_INFINITY;
     const gaps: SlotGaps[] = [];
+    const visitsAll = now >= this.#visitAllAt || this.#missingSince.size > 0;
+    if (visitsAll) this.#visitAllAt = now + visitAllMs;
     for (const owned of this.#owned.values()) {
-      if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
-      if (!this.role.isServing(owned.index)) {
-        dueMs = 0;
-        continue;
+      const isSwept = (this.#sweepAt - owned.index + slots) % slots < sweeps;
+      if (visitsAll || isSwept || mayHaveWork(owned, wallMs, revoked.version)) {
+        if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
+        owned.dueMs = this.role.isServing(owned.index) ? this.#visit(owned, wallMs, isGone, isSwept) : 0;
       }
-      owned.slot.setTime(wallMs);
-      if (owned.checked !== revoked.version) revoked.sweep(owned.slot);
-      owned.checked = revoked.version;
-      owned.slot.clients.tick(isGone);
-      owned.slot.gaps.tick();
-      owned.slot.delayed.tick();
-      if ((this.#sweepAt - owned.index + slots) % slots < sweeps) owned.slot.sweep();
-      this.#commit(owned);
-      dueMs = Math.min(dueMs, owned.slot.clients.dueAt, owned.slot.delayed.dueAt);
+      dueMs = Math.min(dueMs, owned.dueMs);
     }
     this.dueMs = this.#arrived.size + this.#loading.size + gaps.length + missingSince.size > 0 ? 0 : dueMs;
     this.#missingSince = missingSince;
     this.#deps.missing.report(gaps);
+  }
+
+  /** Returns the new `dueMs` of the slot. */
+  #visit(owned: Owned, wallMs: number, isGone: (node: string) => boolean, isSwept: boolean): number {
+    const { revoked } = this.#deps;
+    const { slot } = owned;
+    slot.setTime(wallMs);
+    if (owned.checked !== revoked.version) revoked.sweep(slot);
+    owned.checked = revoked.version;
+    slot.clients.tick(isGone);
+    slot.gaps.tick();
+    slot.delayed.tick();
+    if (isSwept) slot.sweep();
+    this.#commit(owned);
+    owned.isPolled = slot.clients.subscriptions.members.size > 0 || slot.gaps.nodes.length > 0;
+    return slot.gaps.state === 'closed' ? Math.min(slot.clients.dueAt, slot.delayed.dueAt) : 0;
   }
 
   #awaitOffline(index: number, clientId: string, node: string): void {
@@ -291,6 +319,8 @@ export class OwnedSlots {
       knownRoute: undefined,
       membersKnown: undefined,
       checked: 0,
+      dueMs: 0,
+      isPolled: false,
     };
     this.#owned.set(index, owned);
     this.#commit(owned);
@@ -311,6 +341,7 @@ export class OwnedSlots {
 
   #commit(owned: Owned): void {
     const { journal, clients } = owned.slot;
+    owned.dueMs = 0;
     const finished = owned.finishedJobs.length === 0 ? undefined : owned.finishedJobs.splice(0);
     if (finished !== undefined) for (const { job } of finished) journal.finishJob(job);
     const { route } = clients.subscriptions;
@@ -388,6 +419,7 @@ export class OwnedSlots {
 
   #finish(owned: Owned, job: JobRecord): Promise<void> | undefined {
     if (this.#owned.get(owned.index) !== owned) return undefined;
+    owned.dueMs = 0;
     return new Promise((onEnd) => {
       if (owned.finishedJobs.push({ job, onEnd }) > 1) return;
       this.#deps.clock.afterTurn(() => {
@@ -403,6 +435,10 @@ export class OwnedSlots {
     addCount(endings, clientId, -1);
     return isInTime;
   }
+}
+
+function mayHaveWork({ dueMs, isPolled, checked, slot }: Owned, wallMs: number, revokedVersion: number): boolean {
+  return wallMs >= dueMs || isPolled || checked !== revokedVersion || slot.journal.hasEffects;
 }
 
 /** The slots whose changes so far are confirmed. */
@@ -424,4 +460,6 @@ function addCount(counts: Map<string, number>, clientId: string, change: 1 | -1)
 
 /** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
 const missingMs = 1000;
+/** Work that nothing has announced is late by this time at most. */
+const visitAllMs = 5000;
 const sameTurnChangesMax = 5000;

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.js';
+import { RevokedSessions } from '../../../src/features/broker/cluster/revoked-sessions.js';
+import type { PlacementRole } from '../../../src/state/placement/api.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { createSlot } from './machine/slot-fixture.js';
+
+const indexes = Array.from({ length: 64 }, (_, index) => index);
+
+async function start() {
+  const clock = new Simulator({ seed: 1 });
+  const revoked = new RevokedSessions('a', clock);
+  const joined: PlacementRole[] = [];
+  const state = { hasLease: true };
+  const isServing = mock.fn((_index: number) => state.hasLease);
+  const writeSlot = async () => ({ copies: 1 });
+  const role = { slots: indexes.length, owned: () => indexes, records: () => [], isServing, writeSlot };
+  const slots = new OwnedSlots({
+    clock,
+    revoked,
+    host: createSlot().journal.host,
+    limits: { slots: indexes.length },
+    keeping: { copies: 1 },
+    placement: { join: (given: PlacementRole) => joined.push(given) && role },
+    missing: { findAbsence: () => undefined, report: () => undefined },
+    notices: { sendToAll: async () => undefined },
+  } as unknown as OwnedSlotsDeps);
+  for (const index of indexes) joined[0]?.loaded?.(index);
+  await clock.runAsync(10);
+  slots.tick(0);
+  /** Returns the slots that the tick has visited. */
+  const tick = (sweeps = 0): readonly number[] => {
+    isServing.mock.resetCalls();
+    slots.tick(sweeps);
+    return isServing.mock.calls.map(({ arguments: [index] }) => index);
+  };
+  return { clock, revoked, slots, state, tick };
+}
+
+describe('the tick of a broker with quiet slots', () => {
+  it('visits only those that it sweeps, and all of them after five seconds', async () => {
+    const { clock, tick } = await start();
+    assert.deepEqual([tick(), tick(2)], [[], [1, 2]]);
+    await clock.runAsync(5000);
+    assert.deepEqual([tick(), tick()], [indexes, []]);
+  });
+
+  it('visits a slot after a change, and again at its deadline', async () => {
+    const { clock, slots, tick } = await start();
+    const dueAt = clock.wallMs() + 1000;
+    slots.change(7, ({ clients }) => void Object.defineProperty(clients, 'dueAt', { value: dueAt }));
+    assert.deepEqual([tick(), tick(), slots.dueMs], [[7], [], dueAt]);
+    await clock.runAsync(1000);
+    assert.deepEqual(tick(), [7]);
+  });
+
+  it('visits all after a revocation', async () => {
+    const { revoked, tick } = await start();
+    revoked.add('session', 'meter');
+    assert.deepEqual([tick(), tick()], [indexes, []]);
+  });
+
+  it('visits all when the brokers change, and again if they had no lease', async () => {
+    const { slots, state, tick } = await start();
+    state.hasLease = false;
+    slots.onBrokers();
+    assert.deepEqual([tick(), slots.dueMs], [indexes, 0]);
+    state.hasLease = true;
+    assert.deepEqual([tick(), tick()], [indexes, []]);
+  });
+
+  it('is not needed for a list to judge expiry by the present time', async () => {
+    const { clock, slots } = await start();
+    await clock.runAsync(3000);
+    slots.list({ kind: 'messages', filter: '#', after: '' });
+    assert.equal(slots.served()[0]?.journal.expiryNow, Math.floor(clock.wallMs()));
+  });
+});
