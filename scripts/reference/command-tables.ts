@@ -5,7 +5,7 @@ import { type Field, formOf, type Shape, unitNameOf } from '../../src/config/fie
 import { findSettings, isRepeated } from '../../src/config/settings.js';
 import type { Command, CommandGroup } from '../../src/host/commands/command.js';
 import { loadDescribed } from '../described-fields.js';
-import { describeField, listRows } from '../option-tables.js';
+import { describeField, listRows, withDefault } from '../option-tables.js';
 import { toCode, toMarkdownTable } from './markdown-table.js';
 
 type Entry = Command | CommandGroup;
@@ -43,16 +43,16 @@ export async function createNodeSettingTable(): Promise<string> {
       first in declared.flagFields.shape ? undefined : (names.get(field) ?? unitNameOf(shape, first, field));
     const { fallback, meaning } = describeField(field);
     const repeated = flag !== undefined && isRepeated(field) ? ' The flag can be repeated.' : '';
+    const inEnvironment = variable === undefined ? '' : ` **Variable:** ${toCode(variable)}.`;
+    const description = (meaning === about ? toSentence(meaning) : meaning) + repeated + inEnvironment;
     return [
       toCode(flag),
-      toCode(variable),
       [key, inFile].flatMap((name) => (name === undefined ? [] : toCode(name))).join(' or '),
       // A field of a group is required only if that group is used.
-      field.traits.required === true ? '' : fallback,
-      (meaning === about ? toSentence(meaning) : meaning) + repeated,
+      withDefault(description, field.traits.required === true ? '' : fallback),
     ];
   });
-  return toMarkdownTable(['flag', 'variable', 'field', 'default', 'meaning'], rows);
+  return toMarkdownTable(['flag', 'field', 'description'], rows);
 }
 
 async function loadSorted(): Promise<readonly Entry[]> {
@@ -89,7 +89,7 @@ function toFlagTable(flags: readonly Field[]): string {
     ];
     return [toCode(field.traits.flag), fallback === '`false`' ? '' : fallback, notes.join(' ')];
   });
-  return toMarkdownTable(['flag', 'default', 'meaning'], rows);
+  return toMarkdownTable(['flag', 'default', 'description'], rows);
 }
 
 const bareUnits = { ms: ['A bare number counts milliseconds.'], s: ['A bare number counts seconds.'], refused: [] };

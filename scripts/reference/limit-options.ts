@@ -1,7 +1,7 @@
 import type { loadDocumentKinds } from '../../src/cli/file-schemas.js';
 import type { Field } from '../../src/config/field.js';
 import { loadDescribed } from '../described-fields.js';
-import { describeField, listRows } from '../option-tables.js';
+import { describeField, listRows, withDefault } from '../option-tables.js';
 import { toCode, toMarkdownTable } from './markdown-table.js';
 
 /** The declarations that are no kind of resource: what the table calls each, its file, and its export. */
@@ -34,10 +34,10 @@ export async function createLimitOptionTable(): Promise<string> {
       .filter(({ name }) => isLimit(name) && (owner === '`account`' || !name.includes('quotas.')))
       .map(({ name, field }) => {
         const { fallback, meaning } = describeField(field);
-        return [owner, toCode(name), fallback, meaning];
+        return [owner, toCode(name), withDefault(meaning, fallback)];
       }),
   );
-  return toMarkdownTable(['of', 'option', 'default', 'meaning'], rows);
+  return toMarkdownTable(['of', 'option', 'description'], rows);
 }
 
 /** The longest pause between retries and the time to stay awake refuse and drop nothing. */

@@ -53,8 +53,11 @@ export function readMetricDeclarations(folder: string): readonly MetricDeclarati
 function createMetricTable(folders: readonly string[]): string {
   const rows = folders
     .flatMap((folder) => readMetricDeclarations(`src/${folder}`))
-    .map(({ name, kind, labels, meaning }) => [toCode(name), kind, labels.map(toCode).join(', '), meaning]);
-  return toMarkdownTable(['name', 'kind', 'labels', 'meaning'], rows);
+    .map(({ name, kind, labels, meaning }) => {
+      const labelled = labels.length === 0 ? '' : ` **Labels:** ${labels.map(toCode).join(', ')}.`;
+      return [toCode(name), `*${kind}*. ${meaning}${labelled}`];
+    });
+  return toMarkdownTable(['name', 'description'], rows);
 }
 
 function findDeclarations(path: string, node: ts.Node): readonly MetricDeclaration[] {
@@ -66,7 +69,7 @@ function findDeclarations(path: string, node: ts.Node): readonly MetricDeclarati
   const [name, help] = call.arguments.map((given) => (ts.isStringLiteral(given) ? given.text : undefined));
   assert.ok(
     name !== undefined && help !== undefined,
-    `${path}: write the name and the help of a metric as plain texts`,
+    `${path}: write the name and the help of a metric as string literals`,
   );
   const labels = call.typeArguments?.[0]?.getText().match(/\w+/g) ?? [];
   return [{ name, kind, labels, meaning: toMeaning(help, node) }];

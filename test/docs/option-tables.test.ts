@@ -10,8 +10,18 @@ describe('the tables of options', function tables() {
 
   it('are those of the declarations; `npm run options` writes them', async () => {
     const pages = await createOptionTables();
-    assert.match(pages.get('docs/reference/options.md') ?? '', /\| `drain` \| time, 0ms to 10m \| `5s` \| Time that/);
+    assert.match(
+      pages.get('docs/reference/options.md') ?? '',
+      /\| `drain` \| \*duration, 0ms to 10m\*\. .+ \*\*Default:\*\* `5s`/,
+    );
     for (const [path, text] of pages) assert.equal(readFileSync(path, 'utf8'), text, path);
+  });
+
+  it('are split into sections when they are long, and link to common groups', () => {
+    const page = readFileSync('docs/reference/mqtt-broker.md', 'utf8');
+    assert.match(page, /^#+ Session options\n\n.+\n.+\n\| `sessionsMax` /m);
+    assert.match(page, /^\| `quotas` .+\(common-options\.md#quotas\)/m);
+    assert.doesNotMatch(page, /Other options|^\| `quotas\./m);
   });
 
   it('have every option of a node, on the page of options or on a page to which it links', () => {
@@ -40,10 +50,18 @@ describe('the tables of options', function tables() {
   });
 });
 
-/** The options in the generated tables of a text. */
+/** The options in the generated tables of a text, with the fields of the common groups that their rows link to. */
 function namesIn(text: string): ReadonlySet<string> {
   const tables = text.match(/^<!-- options [^]*?^<!-- end -->/gm) ?? [];
-  return new Set(tables.join('\n').match(/(?<=^\| `)[^`]+/gm));
+  const common = readFileSync('docs/reference/common-options.md', 'utf8').split('\n## ');
+  const rows = tables.join('\n').matchAll(/^\| `([^`]+)`(?:.*\[(.+?)\]\(common-options\.md#)?/gm);
+  return new Set(
+    [...rows].flatMap(([, name = '', title]) => {
+      const section = common.find((one) => one.startsWith(`${title}\n`));
+      const parts = section?.match(/(?<=^\| `(?:\w+\.)?)\w+(?=`)/gm) ?? [];
+      return [name, ...parts.map((part) => `${name}.${part}`)];
+    }),
+  );
 }
 
 /** The options in the generated tables of the pages to which a text of the reference links. */
