@@ -13,6 +13,7 @@ import { flag, json } from '../host/operations/inputs.js';
 import type { Entry, Operation, PlainCommand } from '../host/operations/operation.js';
 import { loadOperations } from '../node/all-operations.js';
 import { type CommandContext, createWork } from './command-work.js';
+import { commandSections, sortIntoSections } from './help-sections.js';
 import { ownCommands } from './own-commands.js';
 
 /** The flags of every command that connects to a node. */
@@ -38,9 +39,10 @@ export function addCommands(
   context: CommandContext,
 ): void {
   const groups = new Map([['', program]]);
-  for (const entry of entries) {
+  for (const [entry, heading] of sortIntoSections(commandSections, entries, ({ usage }) => usage.split(' ')[0])) {
     const [, before = '', own = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
     const parser = must(groups.get(before), `a group before ${entry.usage}`).command(own).description(entry.summary);
+    if (before === '' && heading !== undefined) parser.helpGroup(heading);
     if (entry.kind === 'group') groups.set(entry.usage, parser);
     else addCommand(parser, entry, context);
   }

@@ -8,6 +8,7 @@ import { CommandFailure, exitCodeOf, exitCodes } from '../host/commands/exit-cod
 import type { Terminal } from '../host/commands/terminal.js';
 import { connectGuest } from '../node/guests/connect-guest.js';
 import type { CommandContext } from './command-work.js';
+import { nodeFlagSections, sortIntoSections } from './help-sections.js';
 import { runNode } from './node-command.js';
 import { resolveNodeConfig } from './node-config.js';
 
@@ -16,8 +17,23 @@ export interface Program {
   run(args: readonly string[]): Promise<number>;
 }
 
+const examples = `
+Examples:
+  scalebus init                  # create a project in this directory
+  scalebus dev                   # run it with simulated devices
+  scalebus sub '/device/**'      # print the events of all devices
+  scalebus apply -f rules.yaml   # apply resources to the cluster
+  scalebus device --help         # list the subcommands of a command`;
+
+const nodeExamples = `
+Examples:
+  scalebus node --name one --data ./one --registry
+  scalebus node --name two --seed 127.0.0.1:7700
+  scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780
+  scalebus node --config node.yaml`;
+
 const exitCodeHelp = `
-Exit codes: 0 done; 1 failed; 2 wrong use, nothing was tried; 3 nothing serves or answers the request;
+Exit codes: 0 done; 1 failed; 2 usage error, nothing was tried; 3 nothing serves or answers the request;
 4 timeout, the work may have been done; 5 the node cannot be reached, its address or name is taken, or the cluster
 refuses for now, as with an unsafe drain or an incomplete backup; 130 interrupted before the end.
 
@@ -64,6 +80,9 @@ export async function buildCommands(context: CommandContext, isNode = false): Pr
       // The value of a misspelt flag may be a key.
       outputError: (text, write) => write(text.replace(/(unknown option '[^=']*)=.*'/s, "$1'")),
     })
+    .commandsGroup('Other commands:')
+    .helpCommand(true)
+    .addHelpText('after', examples)
     .addHelpText('afterAll', exitCodeHelp);
   addNodeCommand(program, terminal);
   if (!isNode) (await (adding ??= loadAdding()))(program, context);
@@ -80,13 +99,25 @@ async function loadAdding(): Promise<(program: Command, context: CommandContext)
 }
 
 function addNodeCommand(program: Command, terminal: Terminal): void {
-  const command = program.command('node').description('run a node until Ctrl-C');
-  for (const { field } of findSettings({ ...flagFields.shape, ...configFields.shape })) {
+  const command = program
+    .command('node')
+    .description('run a node until Ctrl-C')
+    .helpGroup('Getting started:')
+    .addHelpText('after', nodeExamples);
+  const settings = findSettings({ ...flagFields.shape, ...configFields.shape }).map(({ field }) => field);
+  const sorted = sortIntoSections(
+    nodeFlagSections,
+    settings,
+    ({ traits }) => /--([\w-]+)/.exec(traits.flag ?? '')?.[1],
+  );
+  for (const [field, heading = 'Options:'] of sorted) {
     const { flag, about = '' } = field.traits;
     if (flag === undefined) continue;
+    command.optionsGroup(heading);
     if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, gather);
     else command.option(flag, about);
   }
+  command.optionsGroup('Options:');
   command.option('--json', 'print JSON lines, like --log-format json').action(async (flags: Flags) => {
     const config = resolveNodeConfig(flags, terminal.env);
     const json = flags['json'] === true || config.node.logFormat === 'json';

@@ -27,6 +27,17 @@ describe('command line', () => {
     assert.deepEqual(terminal.notes, []);
   });
 
+  it('lists every command and every flag of a node under a heading, followed by examples', async () => {
+    const { run, terminal } = makeCommandLine();
+    await run('--help');
+    await run('node', '--help');
+    const help = terminal.lines.join('\n');
+    assert.match(help, /^Getting started:\n {2}node .+\n {2}init /m);
+    assert.match(help, /^Other commands:\n {2}help .+\n+Examples:/m);
+    assert.match(help, /^Node:\n {2}--name /m);
+    assert.match(help, /^Options:\n {2}--json .+\n {2}-h, --help .+\n+Examples:/m);
+  });
+
   it('never shows the secret in a wrong flag', async () => {
     for (const flag of ['--kye=topsecret', '--account=hall:topsecret', '--http-user=topsecret']) {
       const { run, terminal } = makeCommandLine();
