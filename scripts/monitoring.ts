@@ -11,14 +11,15 @@ export interface ListedMetric {
 
 /** The metrics of the page, in its order. */
 export function readMetrics(page: string): readonly ListedMetric[] {
-  return readRows(page).flatMap(({ section, cells: [first = '', , labels = '', description = ''] }) =>
-    Array.from(first.matchAll(/`(scalebus_\w+)`/g), ([, name = '']) => ({
+  return readRows(page).flatMap(({ section, cells: [first = '', second = ''] }) => {
+    const [description = '', labels = ''] = second.replace(/^\*\w+\*\. /, '').split(' **Labels:** ');
+    return Array.from(first.matchAll(/`(scalebus_\w+)`/g), ([, name = '']) => ({
       section,
       name,
       labels: labels.match(/(?<=`)\w+(?=`)/g) ?? [],
       description,
-    })),
-  );
+    }));
+  });
 }
 
 /** The files of `deploy` by name. */
