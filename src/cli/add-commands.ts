@@ -20,7 +20,11 @@ import { ownCommands } from './own-commands.js';
 export const commonFlags = {
   node: flag('--node <HOST:PORT>', `node, or URL of its console (or SCALEBUS_NODE); default port ${defaultPort}`),
   key: flag('--key <KEY>', 'secret of the cluster; SCALEBUS_KEY is safer'),
-  timeoutMs: flag('--timeout <TIME>', 'time to wait for the node and its answers', duration({ usual: '10s' })),
+  timeoutMs: flag(
+    '--timeout <TIME>',
+    'timeout for connecting to the node and for its responses',
+    duration({ usual: '10s' }),
+  ),
   json,
 };
 

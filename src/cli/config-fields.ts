@@ -30,7 +30,7 @@ import { withoutOtherStores } from '../state/registry/store-options.js';
 
 /** The options of the command itself. */
 export const commandFields = fields({
-  /** The address to listen on, in place of `host` and `port`. @defaultValue the first free port from 7700 on 127.0.0.1 */
+  /** The address to listen on, instead of `host` and `port`. @defaultValue the first free port from 7700 on 127.0.0.1 */
   listen: address({
     flag: '--listen <HOST:PORT>',
     variable: 'SCALEBUS_LISTEN',
@@ -43,39 +43,39 @@ export const commandFields = fields({
     variable: 'SCALEBUS_PROCESSES',
     about: 'run N nodes that share the MQTT and HTTP ports; auto: one for each core',
   }),
-  /** One more key that other nodes may use, while the key of the cluster changes. */
+  /** An additional key that other nodes may use during a key rotation. */
   acceptedKey: having(keyField, { variable: 'SCALEBUS_ACCEPTED_KEY' }),
-  /** A YAML file whose block `registry` names a ZooKeeper, etcd or database. */
+  /** A YAML file whose `registry` block configures ZooKeeper, etcd or a database. */
   registryConfig: path({
     flag: '--registry-config <FILE>',
     variable: 'SCALEBUS_REGISTRY_CONFIG',
-    about: 'YAML file whose block registry names a ZooKeeper, etcd or database',
+    about: 'YAML file whose registry block configures ZooKeeper, etcd or a database',
   }),
-  /** Shows the cluster to browsers, probes and Prometheus on this address. */
+  /** Serves the console, the HTTP API, health probes and Prometheus metrics on this address. */
   http: address({
     flag: '--http <HOST:PORT>',
     variable: 'SCALEBUS_HTTP',
-    about: 'show the cluster to browsers, probes and Prometheus on this address',
+    about: 'serve the console, HTTP API, health probes and metrics on this address',
   }),
-  /** The console always needs a login, also before an account has rights for it. */
+  /** Always requires a console login, even before any account has console permissions. */
   httpAccounts: boolean({
     flag: '--http-accounts',
     variable: 'SCALEBUS_HTTP_ACCOUNTS',
-    about: 'the console always needs a login, also before an account has rights for it',
+    about: 'always require a console login, even before any account has console permissions',
   }),
-  /** Other sites whose pages may use `scalebus/browser`. */
+  /** Origins whose pages may use `scalebus/browser`. */
   httpOrigins: list(originField, {
     flag: '--http-origin <URL>',
     variable: 'SCALEBUS_HTTP_ORIGINS',
-    about: 'another site whose pages may use scalebus/browser',
+    about: 'origin whose pages may use scalebus/browser',
   }),
-  /** Other sites whose pages may use the whole HTTP API (CORS), and `scalebus/browser` too. */
+  /** Origins whose pages may use the whole HTTP API (CORS), and `scalebus/browser` too. */
   httpCorsOrigins: list(originField, {
     flag: '--http-cors-origin <URL>',
     variable: 'SCALEBUS_HTTP_CORS_ORIGINS',
-    about: 'another site whose pages may use the HTTP API',
+    about: 'origin whose pages may use the HTTP API',
   }),
-  /** Addresses or ranges of proxies whose header `X-Forwarded-For` names the client. */
+  /** Addresses or ranges of proxies whose `X-Forwarded-For` header is trusted to identify the client. */
   httpTrustedProxies: having(proxiesField, {
     flag: '--http-trusted-proxy <RANGE>',
     variable: 'SCALEBUS_HTTP_TRUSTED_PROXIES',
@@ -83,11 +83,11 @@ export const commandFields = fields({
   }),
   /** Lets the users of an OpenID Connect provider log in at the console. */
   httpOidc: oidcFields,
-  /** The certificate for HTTPS. It is read again when it changes. */
+  /** The certificate for HTTPS. It is reloaded when it changes. */
   httpCert: pem({
     flag: '--http-cert <FILE>',
     variable: 'SCALEBUS_HTTP_CERT',
-    about: 'certificate for HTTPS; it is read again when it changes',
+    about: 'certificate for HTTPS; it is reloaded when it changes',
   }),
   /** The private key of `httpCert`. */
   httpKey: pem({
@@ -103,29 +103,29 @@ export const commandFields = fields({
     variable: 'SCALEBUS_HTTP_USERS',
     about: 'user of --http; SCALEBUS_HTTP_USERS is safer',
   }),
-  /** The options of `createConsole`. The other fields, flags and variables of the console win over them. */
+  /** The options of `createConsole`. The other fields, flags and variables of the console override them. */
   httpConsole: consoleFields,
-  /** Runs an MQTT broker on these addresses, with commas between them: `host:port`, or a URL with `ws://`, `mqtts://`, `wss://` or `unix:`. */
+  /** Runs an MQTT broker on these comma-separated addresses: `host:port`, or a URL with `ws://`, `mqtts://`, `wss://` or `unix:`. */
   mqtt: text({
     flag: '--mqtt <HOST:PORT>',
     variable: 'SCALEBUS_MQTT',
     about: 'run an MQTT broker for clients and devices; also ws://, mqtts://, wss:// or unix:, separated by commas',
   }),
-  /** The password file of the broker, in the format of mosquitto. */
+  /** The password file of the broker, in mosquitto format. */
   mqttPasswords: path({
     flag: '--mqtt-passwords <FILE>',
     variable: 'SCALEBUS_MQTT_PASSWORDS',
     about: 'password file of the broker, in the format of mosquitto',
   }),
-  /** The ACL file of the broker, in the format of mosquitto. */
+  /** The ACL file of the broker, in mosquitto format. */
   mqttAcl: path({
     flag: '--mqtt-acl <FILE>',
     variable: 'SCALEBUS_MQTT_ACL',
     about: 'ACL file of the broker, in the format of mosquitto',
   }),
-  /** The options of `createMqttBroker`. Here `devices` is true unless you say otherwise. */
+  /** The options of `createMqttBroker`. Here `devices` defaults to true. */
   mqttBroker: mqttBrokerFields,
-  /** What the devices of the broker speak: names such as `tasmota`, or files of profiles and modules. */
+  /** The device protocols of the broker: built-in names such as `tasmota`, or paths of profiles and modules. */
   devices: list(
     converted(text(), (content, reading) => {
       const given = findFileName(reading) ?? content;
@@ -134,10 +134,10 @@ export const commandFields = fields({
     {
       flag: '--devices <PROTOCOL>',
       variable: 'SCALEBUS_DEVICES',
-      about: 'what devices of --mqtt speak: a name such as tasmota, or a file',
+      about: 'device protocol of --mqtt: a name such as tasmota, or a file',
     },
   ),
-  /** Files with the models of products. */
+  /** Files that contain product models. */
   products: list(path(), {
     flag: '--product <FILE>',
     variable: 'SCALEBUS_PRODUCTS',
@@ -162,13 +162,13 @@ export const flagFields = fields({
   config: path({
     flag: '--config <FILE>',
     variable: 'SCALEBUS_CONFIG',
-    about: 'YAML file with these options; flags and environment variables win over it',
+    about: 'YAML file with these options; flags and environment variables override it',
   }),
   voters: either([choice([false]), voters], {
     expected: 'true, false, or addresses with commas between them',
     flag: '--registry [VOTERS]',
     variable: 'SCALEBUS_REGISTRY',
-    about: 'HOST:PORT of 1, 3 or 5 voters, separated by commas; alone: be the only voter',
+    about: 'HOST:PORT of 1, 3 or 5 voters, separated by commas; without a value, this node is the only voter',
   }),
   acceptDamage: boolean({
     flag: '--registry-accept-damage',
@@ -217,7 +217,7 @@ export const configFields = fields({
     ],
     { expected: 'true, a list of voters, or the fields of the registry' },
   ),
-  /** A text of up to 64 KiB for programs, which every other member fetches once. */
+  /** A string of up to 64 KiB of application data, which every other member fetches once. */
   metadata: converted(text(), textToBytes),
   ...commandFields.shape,
 });

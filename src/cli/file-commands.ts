@@ -27,7 +27,7 @@ export const fileCommands = [
     usage: 'check <files...>',
     summary: 'check config files, resources, rules, products and profiles without a node',
     flags: fields({
-      as: choice(fileTypes, { flag: '--as <TYPE>', about: 'what the files are; by default their fields show it' }),
+      as: choice(fileTypes, { flag: '--as <TYPE>', about: 'file type; detected from the fields by default' }),
       load: list(path(), {
         usual: [],
         flag: '--load <FILE>',

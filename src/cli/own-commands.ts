@@ -21,7 +21,7 @@ export const ownCommands: readonly Entry[] = [
   defineCommand({
     usage: 'top',
     summary: 'show members, links, subscriptions and topics with their rates, live',
-    flags: fields({ once: flag('--once', 'print one sample and end', toggle) }),
+    flags: fields({ once: flag('--once', 'print one sample and exit', toggle) }),
     run: (work, { once }) => showTop(work, once),
   }),
   defineLocalCommand({
@@ -32,7 +32,7 @@ export const ownCommands: readonly Entry[] = [
       listen: flag('--listen <HOST:PORT>', 'address of the node'),
       advertise: flag('--advertise <HOST:PORT>', 'address that other nodes use for the node'),
       seed: flag('--seed <HOST:PORT>', 'address of a running node; can be repeated', list(anyText)),
-      data: flag('--data <DIR>', 'data folder of the node'),
+      data: flag('--data <DIR>', 'data directory of the node'),
       json,
     }),
     run: async ({ terminal }, flags) => {

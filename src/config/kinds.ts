@@ -70,7 +70,7 @@ export function name<const T extends Traits<string> = Traits<never>>(
   return { form: { kind: 'name' }, traits: traits ?? {} };
 }
 
-/** A whole number, from 1 unless `least` is given. */
+/** An integer, from 1 unless `least` is given. */
 export function count<const T extends Limited<number> = Traits<never>>(
   traits?: Only<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
@@ -136,14 +136,14 @@ export function pem<const T extends Traits<string> & { readonly secret?: boolean
   return { form: { kind: 'path', takesPem: true, isSecret: traits?.secret === true }, traits: traits ?? {} };
 }
 
-/** `host:port` or `[ipv6]:port`. It stays a text. */
+/** `host:port` or `[ipv6]:port`. It stays a string. */
 export function address<const T extends Traits<string> = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'address' }, traits: traits ?? {} };
 }
 
-/** A text that no error shows. Files may give `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the field is read. */
+/** A string that no error shows. Files may give `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the field is read. */
 export function secret<const T extends Omit<Limited<string>, 'most'> = Traits<never>>(
   traits?: Only<T, Omit<Limited<string>, 'most'>>,
 ): Field<string, string, PresenceOf<T>> {

@@ -21,11 +21,11 @@ export function retry({
   attemptsMax = 1_000_000,
 }: RetryDefaults): Group<{ attempts: Field<number, number, 'usual'>; backoffMs: Pause; backoffMaxMs: Pause }, 'usual'> {
   const shape = {
-    /** How often the work is tried. The first try counts too. */
+    /** Maximum number of attempts, including the first. */
     attempts: count({ usual: attempts, most: attemptsMax }),
-    /** The pause after the first failure. It doubles with each further one. */
+    /** Delay after the first failure. It doubles with each further failure. */
     backoffMs: duration({ usual: backoff, most: '1d' }),
-    /** The longest pause between two tries. */
+    /** Maximum delay between attempts. */
     backoffMaxMs: duration({ usual: backoffMax, most: '1d' }),
   };
   return fields(shape, { usual: {} });

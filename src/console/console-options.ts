@@ -13,7 +13,7 @@ const expected = 'a password as a text';
 const account = fields({
   /** The password of the user. */
   password: secret({ required: true, expected }),
-  /** May publish, call services and change things. @defaultValue false */
+  /** Allows the user to publish, call services and make changes. @defaultValue false */
   mayChange: boolean(),
 });
 
@@ -36,38 +36,39 @@ export const originField = text({
 
 /** The options of `createConsole`. */
 export const consoleFields = fields({
-  /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:7780 */
+  /** `host:port` to listen on. Port 0 picks any free port. @defaultValue 127.0.0.1:7780 */
   listen: text({ expected: "host:port, such as '127.0.0.1:7780'" }),
   /**
    * `true`: a login is always needed, and the accounts of the cluster can log in. `false`: they cannot.
-   * @defaultValue accounts can log in; a login is needed once an account has the right `view`, `manage`, `append`, `start`, `work`, `consume`, `provide` or `join`
+   * @defaultValue accounts can log in; a login is needed once an account has the permission `view`, `manage`, `append`,
+   * `start`, `work`, `consume`, `provide` or `join`
    */
   accounts: boolean(),
   /** Names and passwords of users that only this console has. A user with only a password may do everything. One with `{ password, mayChange }` may change things only if `mayChange` is `true`. */
   users: map(either([secret({ expected }), account, ownAccount], { expected }), {
     expected: "an object of names and passwords, such as { anna: 'a long secret text' }",
   }),
-  /** Finds users elsewhere, instead of `users`. Returns `undefined` for a wrong name or password. */
+  /** A custom credential check that replaces `users`. Returns `undefined` for a wrong name or password. */
   login: callback<ConsoleLogin>(),
-  /** Finds the user of a request by its headers. With `undefined` the console asks for a password. */
+  /** Identifies the user from the request headers. If it returns `undefined`, the console asks for a password. */
   authenticate: callback<ConsoleAuthenticate>(),
-  /** Time between two questions to `authenticate` or `login` about the user of live data or of a WebSocket. @defaultValue 1s */
+  /** Interval at which `authenticate` or `login` is called again for the user of live data or a WebSocket. @defaultValue 1s */
   recheckMs: duration({ least: 100, most: '10s' }),
   /** Lets the users of an OpenID Connect provider log in, with the roles that their claims map to. */
   oidc: oidcFields,
-  /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
+  /** Origins whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
   origins: list(originField, {
     expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
   }),
-  /** Other sites whose pages may use the whole HTTP API (CORS), and `scalebus/browser` too. @defaultValue none */
+  /** Origins whose pages may use the whole HTTP API (CORS), and `scalebus/browser` too. @defaultValue none */
   corsOrigins: list(originField, {
     expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
   }),
   /** Addresses or ranges of proxies, such as `10.0.0.0/8`. Their header `X-Forwarded-For` names the client, for limits and the audit log. @defaultValue none */
   trustedProxies: proxiesField,
-  /** WebSocket clients at a time. @defaultValue 10000 */
+  /** Maximum number of concurrent WebSocket clients. @defaultValue 10000 */
   socketsMax: count({ least: 0, most: 1_000_000 }),
-  /** Certificate and key. The console then speaks HTTPS. */
+  /** The certificate and key, which enable HTTPS. */
   tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM texts or paths' }),
 });
 

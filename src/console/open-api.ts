@@ -45,7 +45,7 @@ function describeRoute({ method, path, query, body, operation }: Route): unknown
       method.toLowerCase() +
       path.slice('/api'.length).replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()),
     summary: summary.charAt(0).toUpperCase() + summary.slice(1) + (differs === undefined ? '' : ` (${differs})`),
-    ...(right && { tags: [right[1]], description: `Needs the right ${describeRight(operation)}.` }),
+    ...(right && { tags: [right[1]], description: `Needs the permission ${describeRight(operation)}.` }),
     parameters: [...inPath, ...inQuery],
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema) } } : {}),
     responses: { 200: { description: events ?? 'Done', content }, default: error },

@@ -30,20 +30,20 @@ export const operations = [
     answer: (_input, { sample }: OwnRequest) => sample.read(),
   }),
   defineOperation({
-    summary: 'sum up devices, connections, reports a second, alarms and backlogs, for the areas that you may view',
+    summary: 'summarize devices, connections, reports per second, alarms and backlogs, for the areas that you may view',
     http: 'GET /api/fleet',
     right: requireSomeView,
     answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readPresent(), figuresOf(caller)),
   }),
   defineOperation({
-    summary: 'give the same sums for each minute of the last 24 hours',
+    summary: 'get the same summary for each minute of the last 24 hours',
     http: 'GET /api/fleet/day',
     right: requireSomeView,
     answer: async (_input, { fleet, caller, clock }: OwnRequest) =>
       toColumns(await fleet.readDay(), figuresOf(caller), clock.wallMs()),
   }),
   defineOperation({
-    summary: 'give events as they are published, and the state of all nodes',
+    summary: 'stream events as they are published, and the state of all nodes',
     input: fields({
       topic: optional('patterns of topics', names),
       search: optional('only events whose JSON contains this text'),
@@ -119,7 +119,7 @@ export const operations = [
     commands: ['password'],
   }),
   defineOperation({
-    summary: 'carry one call of the command line, with the right of its operation; programs use the other addresses',
+    summary: 'run one command line call, with the permission of its operation; programs use the other endpoints',
     input: fields({
       service: required('the service'),
       method: required('the method'),

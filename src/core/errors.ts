@@ -33,7 +33,7 @@
  * - `quorum-lost`: Too few of the known members can be reached. Try again when they are back.
  * - `conflict`: Another writer was faster. Read the current state and decide again.
  * - `compacted`: The registry no longer knows the changes after a revision. Watch again without `afterRevision`.
- * - `in-use`: Another process has the data folder, or the log is open already. Stop the other user.
+ * - `in-use`: Another process has the data directory, or the log is open already. Stop the other user.
  * - `disk-full`: The disk, or a limit of the log, is full. Free space or raise the limit.
  * - `disk-failed`: The file system reported a fault. See `cause` and check the disk.
  * - `damaged`: Stored data is damaged, and its owner may not continue without it. Restore it from a copy.

@@ -17,7 +17,7 @@ export interface GivenLogger {
 }
 
 /**
- * The logger that every module gets. A node without a logger of its program prints `error` and `warn` for a person, so these two texts
+ * The logger that every module gets. A node without a logger of its program prints `error` and `warn` for a person, so these two messages
  * MUST name the cause and the remedy. Values go into `fields`: lines of one text are counted together.
  */
 export interface Logger extends GivenLogger {

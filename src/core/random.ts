@@ -2,7 +2,7 @@ import { must } from './assert.js';
 
 /** The only source of random numbers. The same seed gives the same sequence on every machine. Not for secrets: see `secrets.ts`. */
 export interface Random {
-  /** A whole number in [0, bound). `bound` is at least 1 and at most 2^32. */
+  /** An integer in [0, bound). `bound` is at least 1 and at most 2^32. */
   below(bound: number): number;
   /** A separate generator for one purpose, so that more numbers for one never change those of another. Equal purposes give equal generators. */
   fork(purpose: string): Random;

@@ -11,7 +11,7 @@ declare class TextDecoder {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Returns the UTF-8 bytes of a text. */
+/** Returns the UTF-8 bytes of a string. */
 export function textToBytes(text: string): Uint8Array {
   return encoder.encode(text);
 }

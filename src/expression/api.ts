@@ -18,7 +18,7 @@ export interface RuleMessage {
 }
 
 /**
- * Functions for the expressions of rules, by name. They get and return plain data: texts, numbers, booleans, null, lists and maps. They
+ * Functions for the expressions of rules, by name. They get and return plain data: strings, numbers, booleans, null, arrays and objects. They
  * MUST return at once, without a promise, and MUST declare all parameters without defaults, because the number of parameters is checked.
  */
 export type RuleFunctions = Readonly<Record<string, (...values: never[]) => unknown>>;

@@ -119,7 +119,7 @@ function toObject(fields: object): object {
   return fields.constructor !== Object && isMap(fields) ? Object.fromEntries(fields) : fields;
 }
 
-/** Reads bytes or a text, such as the payload of an MQTT client. Other values are data already. */
+/** Reads bytes or a string, such as the payload of an MQTT client. Other values are data already. */
 function json(value: unknown): unknown {
   const text = value instanceof Uint8Array ? bytesToText(value) : value;
   return typeof text === 'string' ? parseWithinHeap(text.trim()) : value;

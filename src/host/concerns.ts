@@ -5,7 +5,7 @@ import { perNode } from './host-of.js';
 
 /** A warning: something about stored data, or about the work on it, that an operator must know. */
 export interface Concern {
-  /** `stopped`: work does not go on. `lost`: data was given up. `at-risk`: one more failure can lose data. */
+  /** `stopped`: work does not continue. `lost`: data was given up. `at-risk`: one more failure can lose data. */
   readonly kind: 'stopped' | 'lost' | 'at-risk';
   /** What it is about, such as `consumer billing of stream orders`. */
   readonly subject: string;

@@ -20,7 +20,7 @@ export interface ResourceDocument {
   readonly isDraft?: boolean;
   /** The revision of its last change. A draft has none. */
   readonly revision?: number;
-  /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is no text. */
+  /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is binary. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The same fields, with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of the file. */
   readonly texts: Readonly<Record<string, unknown>>;
@@ -28,19 +28,19 @@ export interface ResourceDocument {
   readonly files: ReadonlyMap<string, ResourceFile>;
   /** The YAML of the document. */
   readonly source: string;
-  /** It was stored before `${NAME}` in a secret named a variable, so such a text stays the secret. */
+  /** It was stored before `${NAME}` in a secret named a variable, so such a string stays the secret. */
   readonly keepsPlaceholders?: boolean;
-  /** Names such a text in the log and in the status of the resource. */
+  /** Names such a string in the log and in the status of the resource. */
   readonly warn?: ((message: string) => void) | undefined;
 }
 
 /** A resource that runs on a node. A call never begins before the previous call has ended. */
 export interface RunningResource {
-  /** Takes a new version. If it throws, the old version SHOULD go on. Without this method, the resource is stopped and started. */
+  /** Takes a new version. If it throws, the old version SHOULD keep running. Without this method, the resource is stopped and started. */
   update?(document: ResourceDocument): void | Promise<void>;
   /** What the person who applied the running version should know. */
   note?(): string | undefined;
-  /** Why it cannot do its work now, because of something outside. Reports then show it as failed, but the resources that need it go on. */
+  /** Why it cannot do its work now, because of something outside. Reports then show it as failed, but the resources that need it keep running. */
   trouble?(): string | undefined;
   /** `removed`: the document was deleted, or no longer selects this node. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): void | Promise<void>;

@@ -16,7 +16,7 @@ import type { NodeParts } from '../state/placement/feature.js';
 /** A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`, `config`, `resources.define`, `start` and `stop` can be used. */
 export interface ClusterNode extends CoreNode {
   /**
-   * Recorded events: streams that the cluster shares, and their consumers. A stream lives on a node with a data folder (option `data`). Throws
+   * Recorded events: streams that the cluster shares, and their consumers. A stream lives on a node with a data directory (option `data`). Throws
    * `not-started` before `start` has resolved.
    */
   readonly streams: Streams;
@@ -36,7 +36,7 @@ export interface ClusterNode extends CoreNode {
   readonly objects: KeyedObjects;
   /** The devices of the cluster: their directory, state, latest values and commands. */
   readonly devices: Devices;
-  /** The files of the cluster, such as firmware. It needs a registry, and a node with a data folder. */
+  /** The files of the cluster, such as firmware. It needs a registry, and a node with a data directory. */
   readonly files: Files;
   /** What devices have reported and done. Some node needs the option `history`, or the cluster a resource of that kind. */
   readonly history: History;

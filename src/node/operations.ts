@@ -73,7 +73,7 @@ export const operations = [
     right: ({ service = '' }, caller) => (isSystemService(service) ? undefined : caller.require('view', 'cluster')),
   }),
   defineOperation({
-    summary: 'give a command the events of some patterns',
+    summary: 'stream the events of some patterns to a command',
     input: fields({ patterns: required('patterns of topics', names) }),
     wire: nodeWires.subscribe,
     tenants: subscribeOfTenant,
@@ -87,7 +87,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    summary: 'give a command a share of the events of a pattern',
+    summary: 'stream a sample of the events of a pattern to a command',
     input: fields({ pattern: required('a pattern of topics'), sample: optional('the share', share) }),
     wire: nodeWires.tap,
     right: ({ pattern }, { principal }) => principal.requirePattern(pattern),
@@ -95,7 +95,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'sub <pattern...>',
-    summary: 'print events',
+    summary: 'subscribe to topics and print their events',
     flags: fields({
       countMax,
       group: flag('--group <NAME>', 'share the events with the other subscribers of this group'),
@@ -110,10 +110,10 @@ export const operations = [
   }),
   defineCommand({
     usage: 'tap <pattern>',
-    summary: 'print a share of the events that are published anywhere in the cluster',
+    summary: 'print a sample of the events that are published anywhere in the cluster',
     flags: fields({
       countMax,
-      sample: flag('--sample <SHARE>', 'share of the events to print, above 0 and at most 1', share),
+      sample: flag('--sample <SHARE>', 'fraction of the events to print, above 0 and at most 1', share),
     }),
     run: (work, { pattern, countMax: most, sample }) => {
       const { guest, terminal } = work;
@@ -124,7 +124,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    summary: 'publish an event, and say who gets it',
+    summary: 'publish an event and report who receives it',
     input: fields({
       ...event,
       headers: optional('texts that travel with it', unchecked<Readonly<Record<string, string>>>()),
@@ -145,7 +145,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'pub <topic> [value]',
-    summary: 'publish a value (JSON or a text)',
+    summary: 'publish a value (JSON or a string)',
     flags: fields({ headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')) }),
     run: async ({ guest, print, toValue }, input) => {
       const receipt = await guest.publish(input.topic, toValue(input.value), { headers: input.headers });
@@ -153,7 +153,7 @@ export const operations = [
     },
   }),
   defineOperation({
-    summary: 'send a request, and give the first answer',
+    summary: 'send a request and return the first response',
     input: request,
     wire: nodeWires.request,
     tenants: requestOfTenant,
@@ -170,7 +170,7 @@ export const operations = [
     commands: ['request'],
   }),
   defineOperation({
-    summary: 'send a request, and give every answer',
+    summary: 'send a request and return every response',
     input: request,
     wire: nodeWires.requestMany,
     tenants: requestOfTenant,
@@ -188,8 +188,8 @@ export const operations = [
   }),
   defineCommand({
     usage: 'request <topic> [value]',
-    summary: 'send a request to a topic and print the answer',
-    flags: fields({ all: flag('--all', 'print every answer until the timeout', toggle) }),
+    summary: 'send a request to a topic and print the response',
+    flags: fields({ all: flag('--all', 'print every response until the timeout', toggle) }),
     run: async (work, input) => {
       const { guest, timeoutMs } = work;
       const asked = [input.topic, work.toValue(input.value), { timeoutMs }] as const;
@@ -226,7 +226,7 @@ export const operations = [
   defineCommand({
     usage: 'members',
     summary: 'list the members of the cluster with their versions and tags',
-    flags: fields({ all: flag('--all', 'include facts about the hosts', toggle) }),
+    flags: fields({ all: flag('--all', 'include host details', toggle) }),
     run: async ({ guest, terminal, json }, { all }) => {
       const members = withVersions(await guest.members(), await guest.instances(servedContract.name));
       for (const line of json ? members.map((one) => toJson(one)) : membersToLines(members, all)) terminal.line(line);
@@ -319,7 +319,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'log level [level]',
-    summary: 'show the log levels, or set error, warn, info or debug for some time; default goes back',
+    summary: 'show the log levels, or set error, warn, info or debug for some time; default resets them',
     flags: fields({
       node: flag('--at <NODE>', 'only this node'),
       durationMs: flag('--for <TIME>', 'time until the nodes go back to their default', levelDuration),

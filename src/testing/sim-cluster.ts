@@ -120,7 +120,7 @@ export class SimCluster {
     this.#nodes.delete(name);
   }
 
-  /** Ends the process of a node at once. See `SimNetwork.kill`. Its data folder stays, in whatever state it is. */
+  /** Ends the process of a node at once. See `SimNetwork.kill`. Its data directory stays, in whatever state it is. */
   kill(name: string, how: 'reset' | 'silent'): void {
     this.network.kill(name, how);
     this.#nodes.delete(name);
@@ -132,7 +132,7 @@ export class SimCluster {
     for (const name of names.length === 0 ? this.running : names) this.#nodes.delete(name);
   }
 
-  /** The disk of a machine, with the data folder of its node. */
+  /** The disk of a machine, with the data directory of its node. */
   disk(name: string): SimDisk {
     return this.network.machine(name).disk;
   }

@@ -6,11 +6,11 @@ import { anyText, flag, json, toggle } from '../../host/operations/inputs.js';
 export const importCommands = [
   defineLocalCommand({
     usage: 'import <file>',
-    summary: 'write our files from the config of another system, such as mosquitto.conf, and name what is left out',
+    summary: 'convert the config of another system, such as mosquitto.conf, and report what is left out',
     flags: fields({
-      as: flag('--as <FORMAT>', 'what the file is, mosquitto or nanomq; by default its name and content show it'),
-      out: flag('--out <DIR>', 'folder for the new files', path({ usual: '.' })),
-      force: flag('--force', 'replace files that exist', toggle),
+      as: flag('--as <FORMAT>', 'file format, mosquitto or nanomq; detected from the name and content by default'),
+      out: flag('--out <DIR>', 'output directory', path({ usual: '.' })),
+      force: flag('--force', 'overwrite existing files', toggle),
       json,
     }),
     noAddress: 'It needs no node.',
@@ -22,10 +22,14 @@ export const importCommands = [
     flags: fields({
       filters: flag('--filter <FILTER>', 'MQTT topic filter, by default #; can be repeated', list(anyText)),
       replaces: flag('--replace', 'also copy topics that the target has already', toggle),
-      ca: flag('--ca <FILE>', 'authority of the certificates of the brokers', path()),
+      ca: flag('--ca <FILE>', 'CA certificate for verifying the brokers', path()),
       cert: flag('--cert <FILE>', 'client certificate', path()),
       certKey: flag('--cert-key <FILE>', 'private key of --cert', path()),
-      quietMs: flag('--quiet-time <TIME>', 'a broker has sent all after this silence', duration({ usual: '2s' })),
+      quietMs: flag(
+        '--quiet-time <TIME>',
+        'assume that a broker has sent everything after this idle time',
+        duration({ usual: '2s' }),
+      ),
       json,
     }),
     noAddress: 'It talks to the brokers as an MQTT client.',

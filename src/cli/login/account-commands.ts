@@ -8,12 +8,12 @@ import { rightFlags } from './login-commands.js';
 
 /** The commands that set passwords. */
 export const accountCommands: readonly Entry[] = [
-  defineGroup('account', 'make logins for the console and for MQTT'),
+  defineGroup('account', 'create accounts for the console and MQTT'),
   defineCommand({
     usage: 'account add <name>',
-    summary: 'make an account; its password comes from a prompt or standard input',
+    summary: 'create an account; its password comes from a prompt or standard input',
     flags: fields({
-      roles: flag('--role <NAME>', 'a role that it has; can be repeated', list(anyText)),
+      roles: flag('--role <NAME>', 'role to assign; can be repeated', list(anyText)),
       ...rightFlags,
       devices: flag('--device <SELECTOR>', 'limit it to these devices, such as boiler/*', list(anyText)),
     }),

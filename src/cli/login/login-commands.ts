@@ -17,7 +17,7 @@ const many = list(anyText);
 
 /** The flags that give rights. */
 export const rightFlags = {
-  view: flag('--view <AREA>', 'area that it may look at, or *; can be repeated, like the other rights', many),
+  view: flag('--view <AREA>', 'area that it may view, or *; can be repeated, like the other permissions', many),
   manage: flag('--manage <AREA>', 'area that it may change, or *', many),
   publish: flag('--publish <PATTERN>', 'topics that it may publish on', many),
   subscribe: flag('--subscribe <PATTERN>', 'topics that it may read', many),
@@ -39,18 +39,18 @@ export const loginCommands: readonly Entry[] = [
     summary: 'log in at a console, so that commands need no key; the password comes from a prompt or standard input',
     flags: fields({
       user: flag('--user <NAME>', 'the account', having(anyText, { required: true })),
-      lifeMs: flag('--expires <TIME>', 'time until the login ends', duration({ usual: '12h' })),
+      lifeMs: flag('--expires <TIME>', 'time until the login expires', duration({ usual: '12h' })),
       json,
     }),
     run: (work, { url = usualConsole, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
   }),
   defineLocalCommand({ usage: 'logout', summary: 'revoke the token of the login, and delete its file', run: logOut }),
-  defineGroup('token', 'make and revoke API tokens for scripts'),
+  defineGroup('token', 'create and revoke API tokens for scripts'),
   defineNodeCommand({
     usage: 'token create <label>',
-    summary: 'print a new token; without a right as a flag, it has all of yours',
+    summary: 'create and print a token; without permission flags, it has all your permissions',
     flags: fields({
-      lifeMs: flag('--expires <TIME>', 'time until it ends', duration({ usual: '30d' })),
+      lifeMs: flag('--expires <TIME>', 'time until the token expires', duration({ usual: '30d' })),
       ...rightFlags,
     }),
     run: async (work, { label, lifeMs, ...rights }) => {
@@ -80,7 +80,7 @@ export const loginCommands: readonly Entry[] = [
   }),
   defineNodeCommand({
     usage: 'token revoke <id>',
-    summary: 'end a token, and all that it has open',
+    summary: 'revoke a token and close everything that it has open',
     run: async (work, { id }) => {
       await work.askConsole('tokens/revoke', { id: idOf(id) });
       work.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);

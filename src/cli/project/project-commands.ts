@@ -6,7 +6,7 @@ import { flag } from '../../host/operations/inputs.js';
 export const projectCommands = [
   defineLocalCommand({
     usage: 'init',
-    summary: 'write a device platform that runs into this folder; it replaces no file',
+    summary: 'create a runnable device platform in this directory, without overwriting files',
     flags: fields({
       nodes: flag('--nodes <N>', 'number of nodes; 3 keep three replicas of all data', choice([1, 3], { usual: 1 })),
     }),
@@ -18,7 +18,7 @@ export const projectCommands = [
   }),
   defineLocalCommand({
     usage: 'dev',
-    summary: 'run the nodes of this folder with simulated devices, and apply saved files, until Ctrl-C',
+    summary: 'run this project with simulated devices, and apply files as you save them',
     noAddress: 'It starts nodes on this machine.',
     run: async ({ terminal }) => (await import('./run-dev.js')).runDev(terminal),
   }),

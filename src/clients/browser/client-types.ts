@@ -42,7 +42,7 @@ export interface BrowserCallOptions {
   readonly idempotencyKey?: string;
 }
 
-/** A subscription. It goes on after a new connection. */
+/** A subscription. It continues after a new connection. */
 export interface BrowserSubscription {
   /** Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was stopped before. */
   ready(): Promise<void>;
@@ -87,7 +87,7 @@ export interface BrowserClient {
   stream(service: string, method: string, input?: unknown, options?: BrowserCallOptions): AsyncIterable<unknown>;
   /** `call` and `stream` with the types of a contract. */
   service<Methods extends ContractMethods>(contract: ServiceContract<Methods>): BrowserService<Methods>;
-  /** The questions of `node.history`, with the right to view devices. Long integers arrive as texts. */
+  /** The queries of `node.history`, with permission to view devices. Long integers arrive as strings. */
   readonly history: Pick<History, 'query' | 'points' | 'read' | 'entries'>;
   close(): void;
 }

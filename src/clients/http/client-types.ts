@@ -78,7 +78,7 @@ export interface ClientTask extends WorkTask {
 export interface WorkOptions {
   /** Takes no more tasks. `work` resolves when the running ones are settled. */
   readonly signal?: AbortSignal;
-  /** Gets the errors after which the worker goes on, also those of the handler. @defaultValue process.emitWarning */
+  /** Receives the errors after which the worker continues, also those of the handler. @defaultValue process.emitWarning */
   readonly onError?: (error: ClusterError) => void;
 }
 

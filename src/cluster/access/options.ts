@@ -18,43 +18,57 @@ const areas = converted(names, (given) => {
 
 /** The fields of a role. */
 export const roleFields = fields({
-  /** Topics of events that an edge publishes here too. */
+  /** Topic patterns that the account may publish to. An edge forwards matching events to this cluster. */
   publish: names,
-  /** Topics of events of this cluster that an edge gets. */
+  /** Topic patterns that the account may subscribe to. An edge receives matching events from this cluster. */
   subscribe: names,
-  /** Topics of requests of an edge that are answered here. */
+  /** Topic patterns that the account may send requests to. This cluster answers matching requests from an edge. */
   request: names,
-  /** Topics of requests of this cluster that are answered at an edge, such as commands to its devices. */
+  /** Topic patterns on which an edge answers requests from this cluster, such as commands to its devices. */
   answer: names,
-  /** Services of this cluster that an edge may call, by name; `*` means every service of a program. */
+  /** Services that the account may call, as a client or as an edge; `*` means every application service. */
   call: names,
-  /** Services of an edge that can be called here, by name; `*` means every service of a program. */
+  /** Services of an edge that this cluster can call; `*` means every application service. */
   serve: names,
-  /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. */
+  /** Streams that the account may read, or copy as an edge; `*` means every stream. */
   follow: names,
-  /** Streams that it may append to, by name; `*` means every stream of a program. */
+  /** Streams that the account may append to; `*` means every application stream. */
   append: names,
-  /** Jobs whose runs it may start and look up by id; `*` means every job. */
+  /** Jobs whose runs the account may start and look up by id; `*` means every job. */
   start: names,
-  /** Jobs whose runs it may take as a worker; `*` means every job. */
+  /** Jobs that the account may run as a worker; `*` means every job. */
   work: names,
-  /** Streams that it may consume as a worker, or single consumers such as `orders/billing`; `*` means every stream of a program. */
+  /**
+   * Streams that the account may consume as a worker, or single consumers such as `orders/billing`; `*` means every
+   * application stream.
+   */
   consume: names,
-  /** Services that it may serve as a worker; `*` means every service of a program. */
+  /** Services that the account may provide as a worker; `*` means every application service. */
   provide: names,
-  /** Groups of the bus that it may join as a worker; `*` means every group of a program. */
+  /** Bus groups that the account may join as a worker; `*` means every application group. */
   join: names,
-  /** Limits it to these devices, with their topics and alarms: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue no limit */
+  /**
+   * Restricts the account to these devices, with their topics and alarms: `*`, `boiler/*`, `boiler/b1`, or a label such
+   * as `site=north`.
+   * @defaultValue no limit
+   */
   devices: names,
-  /** Areas of the console that it may look at, such as `devices`; `*` means every area. */
+  /** Console areas that the account may view, such as `devices`; `*` means every area. */
   view: areas,
-  /** Areas of the console that it may look at and change; `*` means every area. */
+  /** Console areas that the account may view and change; `*` means every area. */
   manage: areas,
-  /** Whether it may act as an edge. @defaultValue true, unless it has only `view`, `manage`, `append`, `start`, `work`, `consume`, `provide` or `join` rights */
+  /**
+   * Whether the account may act as an edge.
+   * @defaultValue true, unless it has only `view`, `manage`, `append`, `start`, `work`, `consume`, `provide` or `join`
+   * permissions
+   */
   edge: boolean(),
-  /** Devices that it may speak for over MQTT, written like `devices`. @defaultValue those whose topics it may publish on */
+  /**
+   * Devices on whose behalf the account may act over MQTT, in the syntax of `devices`.
+   * @defaultValue those whose topics it may publish on
+   */
   speak: names,
-  /** How much an account may use on each node. Its own values count before those of its roles. */
+  /** Resource limits for the account on each node. Its own values override those of its roles. */
   quotas: quotaFields,
 });
 
@@ -64,21 +78,24 @@ export const passwordLengthMin = 8;
 /** The fields of an account. */
 export const accountFields = fields({
   ...roleFields.shape,
-  /** A text of at least 16 characters, or 32 bytes. An edge needs it. */
+  /** A string of at least 16 characters, or 32 bytes. An edge needs it. */
   key: keyField,
-  /** For the console and MQTT, in place of the key or beside it: at least 8 characters, or their scrypt hash. */
+  /** The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters, or an scrypt hash. */
   password: secret({ least: passwordLengthMin }),
   /** Names of roles. */
   roles: having(names, { expected: "a list of texts, such as ['hall']" }),
-  /** Put before the topics of an edge's events, records and commands, such as `/hall1`. Rights name topics without it. */
+  /**
+   * A prefix for the topics of an edge's events, records and commands, such as `/hall1`. Permissions refer to topics
+   * without the prefix.
+   */
   prefix: text({ pattern: /^(\/[\w.-]{1,63}){1,4}$/, expected: 'one to four segments, such as /hall1' }),
 });
 
 /** The options `accounts` and `roles` of a node. */
 export const accessFields = fields({
   /**
-   * The accounts of edges and of users of the console, each with its key, or with its key and its rights. Without any right, an edge only sends
-   * what the streams of this cluster collect. No account may be called `hub`.
+   * The accounts of edges and console users. Each has a key and, optionally, permissions. An edge without permissions
+   * only sends what the streams of this cluster collect. The name `hub` is reserved.
    */
   accounts: map(either([keyField, accountFields], { expected: 'a key, or an object of key and rights' }), {
     expected: "an object of names and keys, such as { edge1: 'a long secret text' }",
@@ -86,7 +103,7 @@ export const accessFields = fields({
     variable: 'SCALEBUS_ACCOUNTS',
     about: 'account of an edge that may send records to this cluster',
   }),
-  /** Rights by the name of a role, for several accounts. */
+  /** Named sets of permissions that several accounts can share. */
   roles: map(roleFields, { expected: "an object of roles, such as { hall: { publish: ['/device/**'] } }" }),
 });
 
@@ -96,7 +113,7 @@ export interface Role extends Given<typeof roleFields> {}
 /** An account as it is read, before it is known to have a key or a password. */
 export interface GivenAccount extends Given<typeof accountFields> {}
 
-/** One account with a key. It has its own rights and those of its roles. */
+/** One account with a key. It has its own permissions and those of its roles. */
 export interface Account extends GivenAccount {
   /** A text of at least 16 characters, or 32 bytes. */
   readonly key: string | Uint8Array;
@@ -108,7 +125,7 @@ export interface PasswordAccount extends GivenAccount {
   readonly password: string;
 }
 
-/** The accounts of this cluster: the name of each with its key, or with its key or password and its rights. */
+/** The accounts of this cluster: the name of each with its key, or with its key or password and its permissions. */
 export type Accounts = Readonly<Record<string, string | Uint8Array | Account | PasswordAccount>>;
 
 /** Rights by the name of the role that has them. */

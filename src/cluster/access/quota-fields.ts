@@ -3,21 +3,24 @@ import type { Quotas } from './machine/quotas.js';
 
 /** The field `quotas` of accounts, roles, brokers and listeners. */
 export const quotaFields = fields({
-  /** Connections to one node. @defaultValue no limit */
+  /** Maximum number of connections per node. @defaultValue no limit */
   connectionsMax: count({ least: 0 }),
-  /** Stored MQTT sessions that one node owns. @defaultValue no limit */
+  /** Maximum number of stored MQTT sessions that one node owns. @defaultValue no limit */
   sessionsMax: count({ least: 0 }),
-  /** MQTT filters and patterns of browsers on one node. @defaultValue no limit */
+  /** Maximum number of MQTT topic filters and browser subscription patterns per node. @defaultValue no limit */
   filtersMax: count({ least: 0 }),
-  /** Devices that are online at one node. @defaultValue no limit */
+  /** Maximum number of online devices per node. @defaultValue no limit */
   devicesMax: count({ least: 0 }),
-  /** Bytes of topics, payloads and properties of messages that wait in MQTT sessions on one node. @defaultValue no limit */
+  /** Maximum size of the messages queued in MQTT sessions per node, including topics and properties. @defaultValue no limit */
   queuedBytesMax: size({ least: 0 }),
-  /** Bytes of topics, payloads and properties of retained and delayed messages that one node owns. @defaultValue no limit */
+  /**
+   * Maximum size of the retained and delayed messages that one node owns, including topics and properties.
+   * @defaultValue no limit
+   */
   retainedBytesMax: size({ least: 0 }),
-  /** Bytes of one message. @defaultValue the limit of the listener */
+  /** Maximum size of one message. @defaultValue the limit of the listener */
   messageBytesMax: size(),
-  /** Messages in a second, over all connections to one node. @defaultValue no limit */
+  /** Maximum number of messages per second, across all connections to one node. @defaultValue no limit */
   messagesPerSecondMax: count(),
 });
 

@@ -15,7 +15,7 @@ export const tenantHistoriesMax = 4;
 
 /** The fields of the kind `tenant`. */
 export const tenantFields = fields({
-  /** How much all its logins together may use on each node. */
+  /** Resource limits on each node, shared by all logins of the tenant. */
   quotas: quotaFields,
   /** The web and mail servers that its rules and receivers may reach, each as an origin such as `https://hooks.example.com`. @defaultValue none */
   allowedOrigins: list(
@@ -25,15 +25,19 @@ export const tenantFields = fields({
     }),
     { expected: "a list of texts, such as ['https://hooks.example.com']" },
   ),
-  /** Whether its devices also speak the profiles of the broker, and ThingsBoard. Otherwise their topics are ordinary MQTT topics. @defaultValue `false` */
+  /**
+   * Whether the tenant's devices can also use the broker's profiles and the ThingsBoard protocol. Otherwise their
+   * topics are ordinary MQTT topics.
+   * @defaultValue `false`
+   */
   deviceProtocols: boolean(),
-  /** Its devices that have an entry, in the whole cluster. @defaultValue no limit */
+  /** Maximum number of registered devices in the whole cluster. @defaultValue no limit */
   registeredDevicesMax: count({ least: 0 }),
-  /** The most that each of its streams keeps. */
+  /** Maximum size of each of the tenant's streams. */
   streamBytesMax: size({ usual: '256MiB' }),
-  /** The size of all its files and uploads. @defaultValue `256MiB` */
+  /** Maximum total size of the tenant's files and uploads. @defaultValue `256MiB` */
   fileBytesMax: size({ least: 0 }),
-  /** The memory of all its rules on each node: keys, windows, and events and steps that wait. */
+  /** Maximum memory for the tenant's rules on each node, including keys, windows, and pending events and steps. */
   ruleBytesMax: size({ usual: '64MiB', least: 65_536 }),
 });
 

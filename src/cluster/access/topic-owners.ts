@@ -2,7 +2,7 @@ import { Listeners } from '../../core/listeners.js';
 import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { jsonTopicOwners } from './device-topics.js';
 
-/** Says which device some MQTT topics belong to. The rights of a device with a password, and the right `devices` of an account, follow from it. */
+/** Says which device some MQTT topics belong to. The permissions of a device with a password, and the `devices` permission of an account, follow from it. */
 export interface TopicOwner {
   /** `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. */
   readonly topic: string;
@@ -12,7 +12,7 @@ export interface TopicOwner {
   readonly senders?: readonly string[] | undefined;
   /** @internal The product whose devices may send there for a child, if the directory names them as its parent. */
   readonly parentProduct?: string | undefined;
-  /** @internal A device has announced this topic, which is no template. It limits the right `devices`, and gives nobody a right. */
+  /** @internal A device has announced this topic, which is not a template. It limits the permission `devices`, and grants no permission. */
   readonly isAnnounced?: boolean | undefined;
   /** @internal Tenants cannot use its protocol, so for them it is an ordinary topic. */
   readonly isOfOperator?: boolean | undefined;

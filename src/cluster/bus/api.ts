@@ -61,7 +61,7 @@ export interface BusEvent<T = unknown> {
  */
 export type EventHandler = (event: BusEvent) => unknown;
 
-/** Answers a request. Return an async iterable to give several answers (for `requestMany`). */
+/** Answers a request. Return an async iterable to send several responses (for `requestMany`). */
 export type RespondHandler = (event: BusEvent, context: RespondContext) => unknown;
 
 /** What a responder gets besides the event. */
@@ -77,7 +77,7 @@ export interface PublishOptions {
    * bytes.
    */
   readonly key?: string;
-  /** Texts that travel with the event. At most 64, and 8192 bytes of names and texts together. Local subscriptions get this object, so do not change it. */
+  /** Texts that travel with the event. At most 64, and 8192 bytes of names and values together. Local subscriptions get this object, so do not change it. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. The way to another node does not count.

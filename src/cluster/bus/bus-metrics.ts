@@ -6,7 +6,10 @@ export const busMetrics = {
   sent: declareCounter('scalebus_bus_events_sent_total', 'Copies of events accepted for other nodes'),
   received: declareCounter('scalebus_bus_events_received_total', 'Events received from other nodes'),
   /** The receipt counts them as `dropped`. */
-  refused: declareCounter('scalebus_bus_events_refused_total', 'Copies dropped because too many waited for a node'),
+  refused: declareCounter(
+    'scalebus_bus_events_refused_total',
+    'Event copies dropped because too many were queued for a node',
+  ),
   /** `onFault` reports them. */
   unsendable: declareCounter(
     'scalebus_bus_events_unsendable_total',
@@ -40,7 +43,7 @@ export const busMetrics = {
   undecodable: declareCounter('scalebus_bus_events_undecodable_total', 'Events whose value could not be read'),
   malformed: declareCounter('scalebus_bus_frames_malformed_total', 'Malformed frames and records from peers'),
   unknownRecords: declareCounter('scalebus_bus_records_unknown_total', 'Skipped records of unknown kinds'),
-  /** They are on their way to it, or were dropped. */
+  /** They are in flight, or were dropped. */
   unacknowledged: declareGauge<'node'>(
     'scalebus_bus_link_unacknowledged',
     'Events for a node that it has not acknowledged',

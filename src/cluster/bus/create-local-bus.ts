@@ -17,7 +17,7 @@ const localBusFields = fields({
   /** The `source` of its events. */
   name: text({ usual: 'local', least: 0 }),
   ...eventBusFields.shape,
-  /** Gets what handlers throw; `false` discards it. @defaultValue standard error, a few lines a minute */
+  /** Receives the errors that handlers throw; `false` discards them. @defaultValue standard error, a few lines a minute */
   logger: loggerField,
   /** The clock of the bus, such as a `Simulator` in tests. @defaultValue the clock of this machine */
   clock: withMethods<Clock>('a clock, such as a Simulator of scalebus/testing', [
@@ -26,7 +26,10 @@ const localBusFields = fields({
     'afterTurn',
     'wallMs',
   ]),
-  /** Chooses between the members of a group; tests give a seeded one. @defaultValue the random numbers of this machine */
+  /**
+   * The random generator that selects a group member. Pass a seeded one in tests.
+   * @defaultValue the random numbers of this machine
+   */
   random: withMethods<Random>('a Random', ['below', 'fork']),
 });
 

@@ -101,7 +101,7 @@ export interface BusRespondContext extends RespondContext {
   readonly signal: AbortSignal;
 }
 
-/** Answers a request. Return an async iterable to give several answers (for `requestMany`). */
+/** Answers a request. Return an async iterable to send several responses (for `requestMany`). */
 export type BusRespondHandler = (event: BusEvent, context: BusRespondContext) => unknown;
 
 /** One subscription as `subscriptions()` shows it. */

@@ -11,7 +11,7 @@ const hookFields = fields({
   onPublish: callback<NonNullable<BusHooks['onPublish']>>(),
   /** Changes an event before a subscription of this node gets it, or drops it by returning `undefined`. */
   onDeliver: callback<NonNullable<BusHooks['onDeliver']>>(),
-  /** Says whether somebody may publish, subscribe, request or respond. */
+  /** Decides whether a publish, subscribe, request or respond operation is allowed. */
   allow: callback<NonNullable<BusHooks['allow']>>(),
 });
 
@@ -22,7 +22,7 @@ const hooks = converted(hookFields, ({ onPublish, onDeliver, allow }, { value })
 
 /** The options of every bus. */
 export const eventBusFields = fields({
-  /** Functions that see, change or forbid events: `onPublish`, `onDeliver` and `allow`. */
+  /** Functions that inspect, change or reject events: `onPublish`, `onDeliver` and `allow`. */
   hooks,
   /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. */
   checkValues: boolean({ usual: false, takesNull: true }),
@@ -31,15 +31,18 @@ export const eventBusFields = fields({
 /** Limits of the bus for each other node. */
 export const clusterBusFields = fields({
   /**
-   * Most events for one peer that are not acknowledged: on their way, waiting for a reconnect or for a slow link. Further events are dropped;
-   * publisher and subscriber both learn of it.
+   * Maximum number of unacknowledged events per peer, whether in flight or waiting for a reconnect or a slow link.
+   * Further events are dropped, and both publisher and subscriber are notified.
    */
   windowEventsMax: count({ usual: 16_384, least: 64, most: 1_048_576 }),
-  /** Most bytes of the events for one peer that are not acknowledged. A larger value survives longer interruptions and needs more memory for each peer. */
+  /** Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more memory for each peer. */
   windowBytesMax: size({ usual: '8MiB', least: '64KiB', most: '1GiB' }),
-  /** Most events that wait for one `block` subscription of a peer. Beyond it, `publish` drops and `publishFrom` waits. */
+  /**
+   * Maximum number of events that wait for one `block` subscription of a peer. Beyond it, `publish` drops and
+   * `publishFrom` waits.
+   */
   ownLaneEventsMax: count({ usual: 1024, most: 1_048_576 }),
-  /** Most topics without wildcards that this node announces one by one; beyond it, it announces hashes. */
+  /** Maximum number of topics without wildcards that this node announces one by one; beyond it, it announces hashes. */
   exactRowsMax: count({ usual: 512, least: 0, most: 65_536 }),
 });
 
@@ -48,9 +51,9 @@ export const busFields = fields(
   {
     ...eventBusFields.shape,
     /**
-     * How values of events are encoded between nodes that have the same codec. Other nodes, and all requests, use MessagePack. `json` refuses
-     * values that JSON cannot carry. A `Codec` of the program MUST pass `checkCodec` of `scalebus/testing` and needs its own name. Both are
-     * slower than the default.
+     * How values of events are encoded between nodes that have the same codec. Other nodes, and all requests, use
+     * MessagePack. `json` refuses values that JSON cannot carry. A custom `Codec` must pass `checkCodec` of
+     * `scalebus/testing` and needs its own name. Both are slower than the default.
      */
     codec: either([choice(['msgpack', 'json']), code<Codec>('a codec', isCodec)], {
       usual: 'msgpack',

@@ -8,10 +8,10 @@ const linkMetrics = {
    * `up`, `down`, `dialed`, `dial-failed`, `accepted`, `refused-full`, `refused-hello`, `refused-stock`, `hello-timeout`, `duplicate`,
    * `callback-failed`, `relayed` (a link of this node), `relay-opened`, `relay-refused` (for others), `exchange`, `exchange-failed`.
    */
-  events: declareCounter<'event'>('scalebus_link_events_total', 'What happened to connections, by event'),
+  events: declareCounter<'event'>('scalebus_link_events_total', 'Connection events, by event'),
   relayedBytes: declareCounter(
     'scalebus_link_relayed_bytes_total',
-    'Bytes passed on between two members that cannot reach each other',
+    'Bytes relayed between two members that cannot reach each other',
   ),
   /** `malformed`, `late`, `ignored`, `unknown`, `refused`, `overCredit`, `oversize`, `callbackFailures`. */
   droppedFrames: declareCounter<'cause'>('scalebus_link_dropped_frames_total', 'Frames without effect, by cause'),

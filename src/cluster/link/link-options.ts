@@ -77,7 +77,7 @@ export interface RsocketClient {
   readonly data: Uint8Array;
 }
 
-/** The account as which an RSocket client acts. It has the right `call` and the quotas of that account, and a change of the account disconnects it. */
+/** The account as which an RSocket client acts. It has the `call` permission and the quotas of that account, and a change of the account disconnects it. */
 export interface RsocketAccount {
   readonly account: string;
 }

@@ -7,7 +7,7 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 const swimMetrics = {
   members: declareGauge('scalebus_members', 'Members that are alive or suspect, including this node'),
   suspects: declareGauge('scalebus_members_suspect', 'Members that another member could not reach'),
-  health: declareGauge('scalebus_swim_health', '0 when this node is healthy, higher when it answers late'),
+  health: declareGauge('scalebus_swim_health', '0 when this node is healthy, higher when it responds late'),
   /** A kind `drop-...` counts dropped messages. */
   counts: declareCounter<'kind'>('scalebus_swim_total', 'What the membership protocol did or dropped, by kind'),
 };

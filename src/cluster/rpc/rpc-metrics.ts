@@ -10,8 +10,8 @@ const callBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.
 const rpcMetrics = {
   calls: declareCounter('scalebus_rpc_calls_total', 'Calls that this node made'),
   failed: declareCounter('scalebus_rpc_calls_failed_total', 'Calls that ended with an error'),
-  retries: declareCounter('scalebus_rpc_retries_total', 'Attempts beyond the first'),
-  deadlines: declareCounter('scalebus_rpc_deadlines_total', 'Calls that ended at their deadline'),
+  retries: declareCounter('scalebus_rpc_retries_total', 'Call retries'),
+  deadlines: declareCounter('scalebus_rpc_deadlines_total', 'Calls that exceeded their deadline'),
   /** It includes retries, failed calls and calls of built-in services, but no streams, channels or one-way calls. */
   callDuration: declareHistogram(
     'scalebus_rpc_call_duration_seconds',

@@ -13,15 +13,15 @@ const fromOne = { least: 1, most: Number.MAX_SAFE_INTEGER };
 const pause = { least: 0, hasFractions: true };
 
 const retryFields = fields({
-  /** Number of attempts, the first included. 1 means no retries. @defaultValue 4 */
+  /** Number of attempts, including the first. 1 disables retries. @defaultValue 4 */
   attempts: number(fromOne),
-  /** Delay before the first retry. It doubles with each further one. @defaultValue 20ms */
+  /** Delay before the first retry. It doubles with each retry. @defaultValue 20ms */
   backoffMs: duration(pause),
-  /** Longest delay before a retry. @defaultValue 1s */
+  /** Maximum delay before a retry. @defaultValue 1s */
   backoffMaxMs: duration(pause),
-  /** Most retries as a percentage of calls, so that retries cannot make an overload much worse. @defaultValue 20 */
+  /** Limits retries to a percentage of calls, so that retries cannot make an overload much worse. @defaultValue 20 */
   budgetPercent: number(fromZero),
-  /** Most retries that unused budget may add up to. @defaultValue 64 */
+  /** Maximum number of retries that can accumulate as unused budget. @defaultValue 64 */
   budgetMax: number(fromZero),
   /** The older name of `attempts`. */
   attemptsMax: number({ ...fromOne, isOld: true }),
@@ -44,11 +44,11 @@ const breakerFields = fields(
   {
     /** Length of the period in which failures are counted. */
     windowMs: duration({ ...pause, usual: breakerDefaults.windowMs }),
-    /** Calls in a period that are needed to open it. */
+    /** Minimum number of calls in a window before the circuit breaker can open. */
     callsMin: number({ ...fromZero, usual: breakerDefaults.callsMin }),
-    /** Percentage of failed calls that opens it. */
+    /** Percentage of failed calls that opens the circuit breaker. */
     failurePercent: number({ ...fromZero, usual: breakerDefaults.failurePercent }),
-    /** Time without calls before one call may try again. */
+    /** How long the circuit breaker stays open before it allows a trial call. */
     openMs: duration({ ...pause, usual: breakerDefaults.openMs }),
   },
   { usual: {} },
@@ -58,8 +58,8 @@ const breakerFields = fields(
 export const rpcFields = fields(
   {
     /**
-     * Time until a call without a timeout of its own fails with `deadline-exceeded`. With a larger value callers wait longer for a handler that
-     * never answers.
+     * Default timeout, after which a call fails with `deadline-exceeded`. With a larger value, callers wait longer for
+     * a handler that never responds.
      */
     timeoutMs: duration({ usual: '10s', hasFractions: true }),
     /** How the instance for a call is chosen. */
@@ -73,28 +73,31 @@ export const rpcFields = fields(
     ),
     /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
     exposeStacks: boolean(),
-    /** Refuses inputs, answers and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node switches it on. @defaultValue false */
+    /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
     checkValues: boolean(),
     /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
     tracing: boolean({ usual: true }),
     /**
-     * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20 this makes every promise
-     * of the process a little slower. `lazy` switches it on only at the node's first `client()` or `current()`. A handler that began earlier, and
-     * makes that first client after an `await`, passes on no deadline. So make clients at the start, or use `true`.
-     * With `false` a handler passes on `context.remainingMs()` itself.
+     * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20
+     * this makes every promise of the process a little slower. `lazy` enables it only at the node's first `client()` or
+     * `current()`. A handler that began earlier, and creates that first client after an `await`, passes on no deadline.
+     * Create clients at startup, or use `true`. With `false` a handler passes on `context.remainingMs()` itself.
      */
     inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
-    /** Most calls that this node serves at the same time. More are refused as `overloaded`. */
+    /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
     servedMax: number({ ...fromOne, usual: 65_536 }),
-    /** Most unanswered calls of this node to one method of one instance. More go to other instances, or fail as `overloaded`. */
+    /**
+     * Maximum number of pending calls from this node to one method of one instance. Further calls go to other
+     * instances, or fail as `overloaded`.
+     */
     inFlightMax: number({ ...fromOne, usual: 16_384 }),
-    /** Longest chain of calls in which each is made by the handler of the one before. It ends endless loops. */
+    /** Maximum depth of nested calls, which stops endless call loops. */
     depthMax: number({ ...fromOne, usual: 64 }),
     /** Items that the caller of a channel may send before the handler has read them. */
     inputCredit: number({ ...fromOne, usual: 64 }),
-    /** When calls to a failing instance stop for a while. */
+    /** The circuit breaker, which temporarily stops calls to a failing instance. */
     breaker: breakerFields,
-    /** How failed calls are repeated. */
+    /** The retry policy for failed calls. */
     retry: callRetryField,
     /** Functions that run around each handler; the first is the outermost. */
     serverInterceptors: list(callback<ServerInterceptor>(), { usual: [], expected: 'a list of functions' }),

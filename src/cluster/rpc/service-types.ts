@@ -140,7 +140,7 @@ export interface RegisterOptions {
    * service that gives it. @defaultValue 24 hours
    */
   readonly keepAnswersMs?: number;
-  /** Says whose idempotency key a call has, such as its user. Without a text from it, a repetition needs the same `meta` and headers. */
+  /** Says whose idempotency key a call has, such as its user. If it returns no string, a retry needs the same `meta` and headers. */
   readonly keyScope?: (
     call: Readonly<Record<'meta' | 'headers', Readonly<Record<string, string>>>>,
   ) => string | undefined;

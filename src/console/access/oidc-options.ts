@@ -13,27 +13,30 @@ const safeUrl = converted(text(), (given) => {
 
 /** The option `oidc` of a console. */
 export const oidcFields = fields({
-  /** The URL of the provider, as its tokens name it. */
+  /** The issuer URL of the provider, as it appears in its tokens. */
   issuer: text({ required: true, pattern: /^https:\/\/\S+$/, expected: 'a URL with https://' }),
-  /** TLS to the provider, such as the authority of its certificate. @defaultValue the authorities of Node.js */
+  /** TLS options for connections to the provider, such as its CA certificate. @defaultValue the CAs built into Node.js */
   tls: clientTls,
   /** An older name of `tls: { ca }`. */
   ca: having(pem(), { isOld: true }),
-  /** The name of the console at the provider. */
+  /** The client id under which the console is registered with the provider. */
   clientId: text({ required: true }),
   /** The secret of that client. @defaultValue none: a public client */
   clientSecret: secret(),
   /** The URL under which browsers reach the console. The provider must allow the redirect to `api/oidc-callback` below it. */
   url: having(safeUrl, { required: true }),
-  /** What the console asks the provider for. */
+  /** The scopes that the console requests. */
   scope: text({ usual: 'openid profile' }),
-  /** The API takes access tokens that name this audience. It must differ from `clientId`. @defaultValue it takes none */
+  /**
+   * The API accepts access tokens for this audience. It must differ from `clientId`.
+   * @defaultValue no access tokens are accepted
+   */
   audience: text(),
   /** The claim with the name of the user, for the audit log. Users must not be able to change it. */
   nameClaim: text({ usual: 'sub' }),
-  /** The claim whose values `roles` maps. Dots lead into objects, as in `realm_access.roles`. */
+  /** The claim whose values `roles` maps. Use dots for nested claims, as in `realm_access.roles`. */
   rolesClaim: text({ usual: 'groups' }),
-  /** For each value of that claim, the names of roles of the cluster. A user without such a value cannot log in. */
+  /** Maps each value of that claim to cluster roles. A user without a mapped value cannot log in. */
   roles: having(map(list(text()), { expected: "an object such as { operators: ['night-shift'] }" }), {
     required: true,
   }),

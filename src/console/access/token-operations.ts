@@ -10,7 +10,7 @@ const dayMs = 86_400_000;
 /** The addresses by which users handle their API tokens. */
 export const tokenOperations = [
   defineOperation({
-    summary: 'make an API token; only this answer shows it',
+    summary: 'create an API token, which appears only in this response',
     input: fields({
       label: required(
         'what it is for',
@@ -35,7 +35,7 @@ export const tokenOperations = [
     commands: ['token create', 'login'],
   }),
   defineOperation({
-    summary: 'list your tokens; with the right to manage resources, those of all users',
+    summary: 'list your tokens; with permission to manage resources, those of all users',
     http: 'GET /api/tokens',
     right: 'every-login',
     tenants: 'by-view',
@@ -43,7 +43,7 @@ export const tokenOperations = [
     commands: ['token ls'],
   }),
   defineOperation({
-    summary: 'end a token, and all that it has open',
+    summary: 'revoke a token and close everything that it has open',
     input: fields({
       id: required('the id of the token', text({ pattern: /^[\da-f]{12}$/, expected: 'an id of 12 characters' })),
     }),

@@ -79,13 +79,13 @@ function describeMethod(
       {
         name: 'node',
         in: 'query',
-        description: 'the node that is called; any unless given',
+        description: 'the node to call; any node by default',
         schema: { type: 'string' },
       },
       {
         name: 'timeoutMs',
         in: 'query',
-        description: 'milliseconds until it fails',
+        description: 'timeout in milliseconds',
         schema: { type: 'integer', minimum: 1 },
       },
       ...(kind === 'call' && takesKey ? [keyParameter] : []),
@@ -120,7 +120,7 @@ function jsonOf(schema: object): object {
 const keyParameter = {
   name: 'Idempotency-Key',
   in: 'header',
-  description: 'a repetition with this key gets the first answer; the cluster needs a registry',
+  description: 'a retry with this key gets the first response; the cluster needs a registry',
   schema: { type: 'string', minLength: 1, maxLength: 255 },
 };
 

@@ -14,7 +14,7 @@ export interface Bridges {
   /** The bridges of the cluster, sorted by name. */
   list(page?: BridgePage): Promise<readonly BridgeInfo[]>;
   info(name: string): Promise<BridgeInfo>;
-  /** Disconnects until `resume`, also over restarts. The queue goes on filling. */
+  /** Disconnects until `resume`, also over restarts. The queue keeps filling. */
   pause(name: string): Promise<void>;
   resume(name: string): Promise<void>;
   /** Tries the dead letters again, with their ids. Resolves with their number. */
@@ -31,7 +31,7 @@ export interface BridgeSendOptions {
   readonly id?: string;
   /** Messages with the same key keep their order. @defaultValue the field `key` of the forward, or else the topic */
   readonly key?: string;
-  /** Names with texts that travel beside the value. */
+  /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
   /** @internal See `SentMessage.isKept`. */
   readonly isKept?: true;

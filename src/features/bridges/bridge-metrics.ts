@@ -8,7 +8,7 @@ const bridgeMetrics = {
   /** `taken`, `delivered`, `waiting`, `inFlight`, `repeated`. */
   messages: declareGauge<'bridge' | 'part' | 'state'>(
     'scalebus_bridge_messages',
-    'Messages of the queue of a bridge since it was made, by state',
+    'Messages in the queue of a bridge since its creation, by state',
   ),
   /** `refused`, `too-large`, `attempts`, `mapping`, `queue-limit`, `damaged`. */
   dropped: declareGauge<'bridge' | 'part' | 'reason'>(

@@ -55,7 +55,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'bridge test <file>',
-    summary: 'connect to each server of the bridges in a file, and write nothing',
+    summary: 'test the connection to each server of the bridges in a file, without writing anything',
     run: async ({ ask, print, variable, timeoutMs }, { file }) => {
       const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
       const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
@@ -67,7 +67,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'disconnect a bridge; its queue goes on filling',
+    summary: 'disconnect a bridge; its queue keeps filling',
     wire: defineWire(service, 'pause', call<string>(idempotent)),
     http: 'POST /api/bridges/pause',
     cli: {
@@ -77,7 +77,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'connect a paused bridge again',
+    summary: 'reconnect a paused bridge',
     wire: defineWire(service, 'resume', call<string>(idempotent)),
     http: 'POST /api/bridges/resume',
     cli: {
@@ -87,7 +87,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'try the dead letters of a bridge again',
+    summary: 'retry the dead letters of a bridge',
     wire: defineWire(service, 'replay', call<string, number>()),
     http: 'POST /api/bridges/replay',
     cli: {

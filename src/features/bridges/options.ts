@@ -33,25 +33,25 @@ import {
 import { serverAddress } from './file/server-address.js';
 
 const tlsFields = fields({
-  /** The authorities that the certificate of the server must come from, as a PEM text. @defaultValue those of Node.js */
+  /** The trusted CA certificates, in PEM format. @defaultValue the CAs built into Node.js */
   ca: lateText,
-  /** The certificate of the bridge with its chain, as a PEM text. */
+  /** The client certificate and its chain, in PEM format. */
   cert: lateText,
-  /** The private key of `cert`, as a PEM text. */
+  /** The private key of `cert`, in PEM format. */
   key: bridgeSecret,
   /** The passphrase of an encrypted `key`. */
   passphrase: having(bridgeSecret, { aliases: ['key_password'] }),
-  /** The list of revoked certificates, as a PEM text. */
+  /** The certificate revocation list, in PEM format. */
   crl: lateText,
-  /** The name that the certificate of the server must have. @defaultValue the host */
+  /** The host name to verify in the server's certificate. @defaultValue the host */
   servername: having(lateText, { aliases: ['server_name'] }),
-  /** `false` accepts every certificate, so anybody can pose as the server. */
+  /** `false` disables certificate verification, so anyone can impersonate the server. */
   verify: boolean({ usual: true, aliases: ['verify_peer'] }),
-  /** The name in NanoMQ of `ca: { file }`. */
+  /** NanoMQ's name for `ca: { file }`. */
   cacertfile: having(nodeFile, { isOld: true }),
-  /** The name in NanoMQ of `cert: { file }`. */
+  /** NanoMQ's name for `cert: { file }`. */
   certfile: having(nodeFile, { isOld: true }),
-  /** The name in NanoMQ of `key: { file }`. */
+  /** NanoMQ's name for `key: { file }`. */
   keyfile: having(nodeFile, { isOld: true }),
 });
 
@@ -62,11 +62,11 @@ const tls = converted(tlsFields, (given) => {
 
 /** How the bridge logs in. A server may have its own. */
 export const loginFields = fields({
-  /** The user at the server. */
+  /** The user name for the server. */
   username: lateText,
   /** The password or token. */
   password: bridgeSecret,
-  /** `true`, or certificates. @defaultValue as the scheme says */
+  /** `true` to enable TLS, or TLS options. @defaultValue determined by the URL scheme */
   tls: either([boolean(), tls], { aliases: ['ssl'] }),
 });
 
@@ -82,11 +82,11 @@ const servers = list(either([serverAddress, ownServer], { expected: 'an address,
 
 /** Where the bridge connects. */
 export const serverFields = fields({
-  /** The address of the first server, or a list in the order of preference. An item may be `{ server, username, password, tls }`. */
+  /** The address of the first server, or an array in order of preference. An item may be `{ server, username, password, tls }`. */
   server: servers,
-  /** Further servers, for the time when the first one is away. */
+  /** Fallback servers, used while the first one is down. */
   backupServer: servers,
-  /** The name in NanoMQ of `backupServer`. */
+  /** NanoMQ's name for `backupServer`. */
   hybridServers: having(servers, { isOld: true }),
   /** `false` ignores `hybridServers`. */
   hybridBridging: boolean({ isOld: true }),
@@ -95,11 +95,11 @@ export const serverFields = fields({
 
 const probe = fields(
   {
-    /** The time between two probes. */
+    /** The interval between probes. */
     every: duration({ usual: '5s', most: '1d', bare: 'refused' }),
-    /** Probes that must succeed one after the other. */
+    /** Number of consecutive probes that must succeed. */
     successes: count({ usual: 3, most: 1000 }),
-    /** The time that they must cover. */
+    /** Minimum time that the successful probes must span. */
     over: duration({ usual: '10s', least: 0, most: '1d', bare: 'refused' }),
   },
   { usual: {} },
@@ -107,9 +107,9 @@ const probe = fields(
 
 const batch = fields(
   {
-    /** Most messages in one batch. */
+    /** Maximum number of messages in one batch. */
     messages: count({ usual: 1000, most: 20_000 }),
-    /** The largest batch. */
+    /** Maximum size of a batch. */
     bytes: size({ usual: '512KiB' }),
     /** How long a batch waits for more messages. */
     wait: duration({ usual: 0, least: 0, most: '1d', bare: 'refused' }),
@@ -119,15 +119,15 @@ const batch = fields(
 
 const queue = fields(
   {
-    /** The size of the queue of each part. */
+    /** Maximum size of each part's queue. */
     bytes: size({ usual: usualQueueSize }),
-    /** Most messages in it. @defaultValue no limit */
+    /** Maximum number of messages in the queue. @defaultValue no limit */
     messages: count(),
-    /** Older messages are dropped. A number without a unit counts seconds. @defaultValue no limit */
+    /** Older messages are dropped. A number without a unit means seconds. @defaultValue no limit */
     age: duration({ bare: 's' }),
-    /** What happens at a limit. */
+    /** What happens when the queue reaches a limit. */
     whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
-    /** Nodes that keep the queue. @defaultValue 1; with `whenSplit: one`, 2; with the node option `copies`, its value */
+    /** Number of nodes that store the queue. @defaultValue 1; with `whenSplit: one`, 2; with the node option `copies`, its value */
     copies: choice([1, 2, 3]),
   },
   { usual: {} },
@@ -137,33 +137,39 @@ const queue = fields(
 export const deliveryFields = fields({
   /** What a sender waits for: this node has the message, the queue has it, or the server has confirmed it. */
   ack: choice(['received', 'stored', 'delivered'], { usual: 'stored' }),
-  /** Longest wait of a sender for that. */
+  /** How long a sender waits for the acknowledgement that `ack` selects. */
   ackTimeoutMs: duration({ usual: '30s', most: '1d' }),
   /** Which node takes an event from the bus. With the field `nodes`, the default is `oldest`. */
   intake: choice(['local-first', 'oldest'], { usual: 'local-first' }),
-  /** Queues and connections, among which the messages are divided by their keys. */
+  /** Number of parallel queues and connections. Messages are distributed among them by key. */
   parts: count({ usual: 1, most: 64 }),
   /** A message that has crossed this number of bridges is dropped. */
   hopsMax: count({ usual: 8, most: 64 }),
-  /** Longest time to connect and log in. */
+  /** Timeout for connecting and logging in. */
   connectTimeoutMs: duration({ usual: '5s', most: '1d' }),
-  /** Longest wait for the confirmation of a batch. */
+  /** Timeout for the confirmation of a batch. */
   sendTimeoutMs: duration({ usual: '30s', most: '1d' }),
-  /** The pause after all servers have failed. It doubles with each further round. */
+  /** Delay after all servers have failed. It doubles with each further round. */
   backoffMs: duration({ usual: '500ms', most: '1d' }),
-  /** The longest of these pauses. */
+  /** Maximum delay between rounds of connection attempts. */
   backoffMaxMs: duration({ usual: '10s', most: '1d' }),
-  /** When the bridge returns to a better server. */
+  /** Controls when the bridge fails back to a preferred server. */
   probe,
-  /** What is sent together. */
+  /** Controls how messages are batched. */
   batch,
-  /** Most messages in a second. @defaultValue no limit */
+  /** Maximum number of messages per second. @defaultValue no limit */
   rate: count({ most: 100_000_000 }),
-  /** How a message that the server refuses for now is retried, before it becomes a dead letter. */
+  /**
+   * The retry policy for a message that the server temporarily rejects. After the last attempt, the message becomes a
+   * dead letter.
+   */
   retry: retry({ attempts: 10, backoff: '500ms', backoffMax: '30s' }),
-  /** Where messages wait. */
+  /** The queue of outgoing messages. */
   queue,
-  /** Which halves of a partition go on sending. `one` needs a registry. @defaultValue `both`; with the node option `copies`, `one` */
+  /**
+   * Which sides of a network partition continue sending. `one` needs a registry.
+   * @defaultValue `both`; with the node option `copies`, `one`
+   */
   whenSplit: choice(['both', 'one']),
 });
 
@@ -180,29 +186,29 @@ export const valueFields = fields({
   where: condition,
   /** An expression for the value, or an object of expressions. @defaultValue the value as it is */
   value: expression,
-  /** How bytes are read. @defaultValue `auto` where a value is needed, else `bytes` */
+  /** How binary payloads are decoded. @defaultValue `auto` where a value is needed, else `bytes` */
   decode: choice(['auto', 'json', 'text', 'bytes']),
 });
 
 /** What is put around the topic on the other side. */
 export const affixFields = fields({
-  /** A text before the topic. */
+  /** A string to prepend to the topic. */
   prefix: anyText,
-  /** A text behind the topic. */
+  /** A string to append to the topic. */
   suffix: anyText,
 });
 
 /** An item of `forwards`. */
 export const forwardFields = fields({
-  /** Patterns of the bus. @defaultValue only what is sent to the bridge */
+  /** The topic patterns to forward from the bus. @defaultValue only what is sent to the bridge */
   from: texts,
-  /** An MQTT topic filter, in place of `from`. */
+  /** An MQTT topic filter, instead of `from`. */
   localTopic: mqttFilter,
   /** The topic at the server: a template, or a filter whose wildcards are filled. @defaultValue the topic of the event */
   remoteTopic: anyText,
   /** An expression. Messages of one key keep their order. @defaultValue the topic of the event */
   key: expression,
-  /** Further headers, each with a template. */
+  /** Additional headers. Each value is a template. */
   headers: map(orEmpty(template)),
   ...valueFields.shape,
   ...affixFields.shape,
@@ -210,11 +216,11 @@ export const forwardFields = fields({
 
 /** An item of `subscription`. */
 export const subscriptionFields = fields({
-  /** What is read at the server. */
+  /** The topic to read from the server. */
   remoteTopic: anyText,
   /** A template for the topic on the bus. @defaultValue the type of the bridge, and then the remote topic */
   to: topicTemplate,
-  /** An MQTT topic of this cluster, in place of `to`. */
+  /** An MQTT topic of this cluster, instead of `to`. */
   localTopic: anyText,
   ...valueFields.shape,
   ...affixFields.shape,
@@ -222,12 +228,12 @@ export const subscriptionFields = fields({
 
 /** The fields of the kind `bridge`, with those of all built-in connectors. A connector that a program defines may have more. */
 export const bridgeResource = fields({
-  /** The kind of the other system. @defaultValue as the scheme of `server` says */
+  /** The type of the remote system. @defaultValue determined by the scheme of `server` */
   type: anyText,
   ...serverFields.shape,
-  /** What goes to the server. A text counts as `from`. */
+  /** The events to send to the server. A string is shorthand for `from`. */
   forwards: list(either([anyText, fields({ ...forwardFields.shape, ...endForwardFields.shape })]), { single: true }),
-  /** What comes from the server. A text counts as `remoteTopic`. */
+  /** The messages to receive from the server. A string is shorthand for `remoteTopic`. */
   subscription: list(either([anyText, fields({ ...subscriptionFields.shape, ...endSubscriptionFields.shape })]), {
     single: true,
   }),

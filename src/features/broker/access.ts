@@ -17,7 +17,7 @@ export interface BrokerGrant extends BrokerRights {
   readonly user?: string;
   /** When the client is disconnected, in milliseconds since 1970. */
   readonly untilMs?: number;
-  /** Whether the client may speak for a device. Without it, the rights for its topics decide. */
+  /** Whether the client may speak for a device. Without it, the permissions for its topics decide. */
   readonly allows?: (device: DeviceRef) => boolean;
   /** As `devices.authenticate` gives it. */
   readonly pass?: LoginPass | undefined;

@@ -2,7 +2,7 @@
 export interface BrokerCounters {
   /** Clients that are connected now. */
   clients: number;
-  /** Sessions, with those whose client is away. */
+  /** Sessions, including those whose client is offline. */
   sessions: number;
   /** Subscriptions of all sessions. */
   subscriptions: number;
@@ -14,7 +14,7 @@ export interface BrokerCounters {
   delayed: number;
   /** Bytes of these messages. */
   delayedBytes: number;
-  /** Sessions whose client is away. */
+  /** Sessions whose client is offline. */
   sessionsAway: number;
   /** Clients that were admitted. */
   connected: number;
@@ -22,7 +22,7 @@ export interface BrokerCounters {
   refused: number;
   /** Connections that were closed without a CONNACK, so that their clients try again. */
   postponed: number;
-  /** Clients that were disconnected by the deny list, or because their account or rights changed. */
+  /** Clients that were disconnected by the deny list, or because their account or permissions changed. */
   revoked: number;
   /** Connections that had to wait, because their client connects in a loop. */
   connectsDelayed: number;

@@ -11,9 +11,9 @@ export const brokerMetrics = {
    * `slotRetries`, `slotTimeouts`, `unreadable`, `evicted` (disconnected by a limit, or by a takeover of its device), `hidden` (a message on
    * `{parent}/p2p/…` whose topic has subscribers), `headersDropped`.
    */
-  events: declareCounter<'event'>('scalebus_mqtt_events_total', 'What the MQTT broker did, by event'),
+  events: declareCounter<'event'>('scalebus_mqtt_events_total', 'MQTT broker activity, by event'),
   /** `allow`, `deny`, `ignore`, `failed`. */
-  authorizer: declareCounter<'result'>('scalebus_mqtt_authorizer_total', 'Questions to the authorizer, by result'),
+  authorizer: declareCounter<'result'>('scalebus_mqtt_authorizer_total', 'Requests to the authorizer, by result'),
   /** A message whose connection ends before that does not count. */
   acknowledgementDuration: declareHistogram(
     'scalebus_mqtt_acknowledgement_duration_seconds',
@@ -23,8 +23,8 @@ export const brokerMetrics = {
   clients: declareGauge('scalebus_mqtt_clients', 'Connected clients of the MQTT broker'),
   loginsWaiting: declareGauge('scalebus_mqtt_logins_waiting', 'Clients that admission control keeps waiting'),
   loginWait: declareGauge('scalebus_mqtt_login_wait_seconds', 'How long the oldest of these clients has waited'),
-  sessions: declareGauge('scalebus_mqtt_sessions', 'Sessions that this node owns, also those whose client is away'),
-  sessionsAway: declareGauge('scalebus_mqtt_sessions_away', 'Sessions whose client is away'),
+  sessions: declareGauge('scalebus_mqtt_sessions', 'Sessions that this node owns, including those of offline clients'),
+  sessionsAway: declareGauge('scalebus_mqtt_sessions_away', 'Sessions whose client is offline'),
   subscriptions: declareGauge('scalebus_mqtt_subscriptions', 'Subscriptions of all sessions'),
   delayed: declareGauge('scalebus_mqtt_delayed', 'Delayed messages that this node owns'),
   retained: declareGauge('scalebus_mqtt_retained', 'Retained messages that this node owns'),

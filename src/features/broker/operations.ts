@@ -91,7 +91,7 @@ export const operations = [
   defineGroup('client', 'manage the MQTT clients of the cluster'),
   defineOperation({
     ...view,
-    summary: 'list all sessions, also those whose client is away',
+    summary: 'list all sessions, including those of offline clients',
     input: fields({ clientId: optional('only this client'), ...page }),
     wire: clients,
     tenants: clientsOfTenant,
@@ -208,7 +208,7 @@ export const operations = [
     cli: { usage: 'client denied', lines: denyRuleToLine, empty: 'the deny list is empty' },
   }),
   defineOperation({
-    summary: 'tell another broker which accounts have lately lost a right',
+    summary: 'tell another broker which accounts have lately lost a permission',
     right: 'members',
     wire: defineWire(mqtt, 'changedAccounts', call<undefined, readonly ChangedAccount[]>(idempotent)),
   }),
@@ -218,7 +218,7 @@ export const operations = [
     wire: defineWire(denyList, 'merge', call<DenyRecord>(idempotent)),
   }),
   defineOperation({
-    summary: 'give another broker the deny list, unless it has the same',
+    summary: 'send the deny list to another broker if its copy differs',
     right: 'members',
     wire: defineWire(
       denyList,

@@ -31,84 +31,117 @@ const foreverMs = 0xffff_ffff * 1000;
 
 /** Limits of a broker. Limits of a session count for each client. */
 export const brokerLimits = fields({
-  /** Sessions that this node owns, with those whose client is away. Further clients are refused. 0 and -1 mean no limit. */
+  /**
+   * Maximum number of sessions that this node owns, including those of offline clients. Further clients are refused. 0
+   * and -1 mean no limit.
+   */
   sessionsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
-  /** Gives an id to a client that connects without one. With `false` such a client is refused, so that every session has a name that people know. */
+  /** Assigns an id to a client that connects without one. With `false` such a client is refused, so that every session has a recognizable name. */
   assignClientIds: boolean({ usual: true }),
-  /** Longest time that a session is kept without its client. 0 keeps none, and -1 means no limit. */
+  /** Maximum time that a session is kept after its client disconnects. 0 keeps none, and -1 means no limit. */
   sessionExpiryMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs, keepsZero: true }),
-  /** Subscriptions of a session. Home Assistant needs up to three for each entity. 0 and -1 mean no limit. */
+  /** Maximum number of subscriptions per session. Home Assistant needs up to three for each entity. 0 and -1 mean no limit. */
   subscriptionsMax: orNoLimit(count({ usual: 20_000, least: -1 })),
-  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit. */
+  /** Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit. */
   inFlightMax: orNoLimit(count({ usual: 64, most: 32_767, least: -1 })),
-  /** Messages that can wait for a client. 0 and -1 mean no limit. */
+  /** Maximum number of queued messages per client. 0 and -1 mean no limit. */
   queueMax: orNoLimit(count({ usual: 1000, least: -1 })),
-  /** The size of the payloads that can wait for a client. 0 and -1 mean no limit. */
+  /** Maximum size of the queued payloads per client. 0 and -1 mean no limit. */
   queueBytesMax: orNoLimit(size({ usual: '4MiB', least: -1 })),
-  /** Longest time that a message waits in the queue of a persistent session. 0 and -1 mean no limit. */
+  /** Maximum time that a message waits in the queue of a persistent session. 0 and -1 mean no limit. */
   queueAgeMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs }),
-  /** Messages at QoS 0 also wait for persistent clients that are away. The same on every node. */
+  /** Also queues QoS 0 messages for offline clients with persistent sessions. Use the same value on every node. */
   queueQos0: boolean({ usual: false }),
   /** Which message is dropped when a queue is full. */
   whenFull: choice(['drop-oldest', 'drop-newest'], { usual: 'drop-oldest' }),
-  /** Retained messages that this node owns. 0 and -1 mean no limit. */
+  /** Maximum number of retained messages that this node owns. 0 and -1 mean no limit. */
   retainedMax: orNoLimit(count({ usual: 1_000_000, least: -1 })),
-  /** The size of the retained messages that this node owns, with their topics. 0 and -1 mean no limit. */
+  /** Maximum size of the retained messages that this node owns, including their topics. 0 and -1 mean no limit. */
   retainedBytesMax: orNoLimit(size({ usual: '256MiB', least: -1 })),
   /** With `false`, a client that sends a retained message is disconnected, and one with a retained will is refused. */
   retainAvailable: boolean({ usual: true }),
-  /** The highest QoS. Subscriptions get at most this one. A client that publishes above it is disconnected, and one with such a will is refused. */
+  /** Maximum QoS. Subscriptions are downgraded to it. A client that publishes above it is disconnected, and one with such a will is refused. */
   qosMax: choice([0, 1, 2], { usual: 2 }),
-  /** Largest payload of a message or a will. A larger message is refused, and its client stays. 0 and -1 mean that only `packetMax` counts. */
+  /**
+   * Largest payload of a message or a will. A larger message is refused, and its client stays connected. 0 and -1 mean
+   * that only `packetMax` applies.
+   */
   payloadBytesMax: orNoLimit(size({ usual: 0, least: -1 })),
   /** What happens if a client may not publish on the topic of its will: the client is refused, or the will is dropped and logged. */
   forbiddenWill: choice(['refuse', 'drop'], { usual: 'refuse' }),
-  /** A message of a client on `$delayed/{seconds}/{topic}` is published on that topic later. With `false` these are ordinary topics. */
+  /**
+   * Enables delayed publishing: a client's message on `$delayed/{seconds}/{topic}` is published to that topic later.
+   * With `false`, these are ordinary topics.
+   */
   delayed: boolean({ usual: true }),
-  /** Delayed messages that this node owns. Further ones are refused. 0 and -1 mean no limit. */
+  /** Maximum number of delayed messages that this node owns. Further ones are refused. 0 and -1 mean no limit. */
   delayedMax: orNoLimit(count({ usual: 100_000, least: -1 })),
-  /** The size of the delayed messages that this node owns. 0 and -1 mean no limit. */
+  /** Maximum size of the delayed messages that this node owns. 0 and -1 mean no limit. */
   delayedBytesMax: orNoLimit(size({ usual: '64MiB', least: -1 })),
   /** Logs a line for each client that connects or disconnects, at the level `info`. */
   logConnections: boolean({ usual: false }),
-  /** Topic aliases that a client may use, and that the broker uses towards a client. */
+  /** Maximum number of topic aliases per client, in each direction. */
   topicAliasMax: count({ usual: 32, least: 0, most: 65_535 }),
-  /** Longest keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
+  /** Maximum keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
   keepAliveMaxMs: duration({ usual: '65535s' }),
-  /** Longest silence of an MQTT 3 client without keep-alive. */
+  /** Idle timeout for MQTT 3 clients that disable keep-alive. */
   idleMs: duration({ usual: '1h' }),
-  /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. 0 and -1 mean no limit. */
+  /**
+   * Maximum number of packets per second from a client, not counting acknowledgements. A faster client is throttled. 0
+   * and -1 mean no limit.
+   */
   packetsPerSecondMax: orNoLimit(count({ usual: 0, least: -1 }), { highest: 0 }),
-  /** Bytes that a client may send in a second. A faster client is read more slowly. 0 and -1 mean no limit. */
+  /** Maximum number of bytes per second from a client. A faster client is throttled. 0 and -1 mean no limit. */
   bytesPerSecondMax: orNoLimit(size({ usual: 0, least: -1 }), { highest: 0 }),
-  /** How much each user may use on a node, whichever login admits it. An account with quotas has those instead. */
+  /** Resource limits per user and node, for every login method. An account's own quotas replace them. */
   quotas: quotaFields,
-  /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. */
+  /**
+   * Maximum number of connections per minute with one client id from one host. Further ones are delayed by up to 3 s; 0
+   * disables the limit.
+   */
   connectsPerMinuteMax: count({ usual: 30, least: 0 }),
-  /** Time between two updates of the numbers below `$SYS`; 0 publishes none. */
+  /** Interval between updates of the `$SYS` statistics; 0 disables them. */
   sysPeriodMs: duration({ usual: '10s', least: 0 }),
-  /** Publishes the id, user and address of each client that comes or goes below `$SYS/brokers`, as EMQX does. The same on every node. */
+  /**
+   * Publishes the id, user and address of each client that connects or disconnects under `$SYS/brokers`, as EMQX does.
+   * Use the same value on every node.
+   */
   sysClientEvents: boolean({ usual: false }),
-  /** Nodes that keep each session and each retained message. The same on every node. @defaultValue the option `copies` of the node, or 2 */
+  /**
+   * Number of nodes that store each session and each retained message. Use the same value on every node.
+   * @defaultValue the option `copies` of the node, or 2
+   */
   sessionCopies: choice([1, 2, 3]),
-  /** Messages that are kept for the sessions of nodes that are away, on all topics together. */
+  /** Maximum number of messages kept for the sessions of nodes that are down, across all topics. */
   missingQueueMax: count({ usual: 1000 }),
-  /** After a restart of all nodes without some of them: how long no client is told that it has no session, and no message is acknowledged that cannot be kept. */
+  /**
+   * How long the broker waits for missing nodes after a full cluster restart. During this time, no client is told that
+   * it has no session, and no message is acknowledged unless it can be stored.
+   */
   restoreWaitMs: duration({ usual: '5m', least: 0, most: '1d' }),
-  /** Parts into which sessions and retained messages are divided: a power of two, the same on every node and for ever. */
+  /**
+   * Number of slots into which sessions and retained messages are partitioned. It must be a power of two and the same
+   * on every node, and it can never change.
+   */
   slots: converted(count({ usual: 256, most: 16_384 }), (slots) => {
     if ((slots & (slots - 1)) === 0) return slots;
     throw new Error(`give a power of two, such as 64 or 256, not ${slots}`);
   }),
-  /** A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic; `$p2p/{clientId}/…` always works. The same on every node. */
+  /**
+   * A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic;
+   * `$p2p/{clientId}/…` always works. Use the same value on every node.
+   */
   p2p: boolean({ usual: true }),
-  /** Each event of a client's message gets the header `mqtt-publisher` with its client id: on `/mqtt/…`, and as the report or event of a device. */
+  /**
+   * Adds the header `mqtt-publisher`, which holds the client id, to the events of a client's messages. This applies to
+   * `/mqtt/…` topics and to device reports and events.
+   */
   publisherHeader: boolean({ usual: false }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
   /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. With the node option `copies` it always waits for streams, bridges and rules. */
   confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
-  /** With `confirm: handled`: how long a message of MQTT 3.1.1 gets no acknowledgement while a handler fails for it, or it cannot be retained. Then it is given up and logged. */
+  /** With `confirm: handled`: how long an MQTT 3.1.1 message stays unacknowledged while a handler fails on it or it cannot be retained. It is then discarded and logged. */
   resendMaxMs: duration({ usual: '10m', least: 0 }),
   /** Time that a shutdown may take to move the clients to other nodes. A large fleet needs 20 s or more, if the process manager waits that long. */
   moveClientsMs: duration({ usual: '2s', most: '1m' }),
@@ -124,24 +157,39 @@ export type ResolvedBrokerLimits = Resolved<typeof brokerLimits>;
 export const mqttListenerFields = fields({
   /** `host:port`, `mqtt://`, `mqtts://`, `ws://` or `wss://` with host and port, or `unix:PATH`. */
   url: text({ required: true }),
-  /** `host:port` by which clients reach this listener, if that differs. Nodes that stop send their clients there. */
+  /**
+   * The `host:port` at which clients reach this listener, if it differs from `url`. Nodes that shut down redirect their
+   * clients there.
+   */
   advertise: text(),
   /** The certificate of this listener. @defaultValue the option `tls` of the broker */
   tls: serverTls,
   /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
   proxyProtocol: list(text(), { expected: "a list of texts, such as ['10.0.0.0/8']" }),
-  /** Stands before each topic, filter and will of the clients of this listener, such as `hall/`. Rights name the whole topic. @defaultValue none */
+  /**
+   * A prefix for every topic, filter and will of this listener's clients, such as `hall/`. Permissions refer to the
+   * full topic.
+   * @defaultValue none
+   */
   mountPoint: text({
     pattern: /^(?:[^$+#\0][^+#\0]{0,199})?\/$/,
     expected: 'levels of a topic with a slash at the end, such as hall/',
   }),
   /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
   origins: list(text(), { expected: "a list of texts, such as ['https://app.example.com']" }),
-  /** The ways to log in here. With this or `allowAnonymous`, no login, hook or method of the broker counts here. @defaultValue those of the broker */
+  /**
+   * The login methods of this listener. If this or `allowAnonymous` is set, the broker's logins, hook and
+   * authentication methods do not apply here.
+   * @defaultValue those of the broker
+   */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
-  /** Admits clients without a user name beside the `logins` of this listener. Without those it admits every client. */
+  /** Accepts clients without a user name in addition to this listener's `logins`. Without `logins`, it accepts every client. */
   allowAnonymous: boolean(),
-  /** The ACL file of this listener. With this or `authorizer`, neither of the broker counts here. @defaultValue that of the broker */
+  /**
+   * The ACL file of this listener. If this or `authorizer` is set, neither the broker's ACL file nor its authorizer
+   * applies here.
+   * @defaultValue that of the broker
+   */
   aclFile: path(),
   /** The authorizer of this listener. @defaultValue that of the broker */
   authorizer: authorizerFields,
@@ -156,25 +204,47 @@ const listener = either([text(), mqttListenerFields], {
 
 /** The options of `createMqttBroker`, and of `mqttBroker` in the config file. */
 export const mqttBrokerFields = fields({
-  /** Where clients connect: `host:port`, a URL, or a list of listeners. Port 0 takes any free port. @defaultValue 127.0.0.1:1883 */
+  /**
+   * Where clients connect: `host:port`, a URL, or an array of listeners. Port 0 picks any free port.
+   * @defaultValue 127.0.0.1:1883
+   */
   listen: list(listener, { single: true }),
   /** The certificate of the listeners with `mqtts://` and `wss://`. */
   tls: serverTls,
   /** Runs the device gateway on the same listeners: `true`, or its options. @defaultValue false; with `scalebus node` true */
   devices: either([boolean(), gatewayFields], { expected: 'true, false or options of the gateway' }),
-  /** Ways to log in. The first one that knows a client decides. Without any, the broker accepts only loopback addresses, unless `insecure` is true. */
+  /**
+   * Login methods, tried in order. The first one that knows a client decides. Without any, the broker accepts only
+   * loopback addresses, unless `insecure` is true.
+   */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
-  /** Admits clients without a user name beside the `logins`. Without any login it admits every client, also from other machines. */
+  /**
+   * Accepts clients without a user name in addition to the `logins`. Without `logins`, it accepts every client, even
+   * from other machines.
+   */
   allowAnonymous: boolean(),
-  /** A service that decides about topics and filters, for clients whose login names no rights. What it ignores, the ACL file decides. */
+  /**
+   * An HTTP service that authorizes topics and filters for clients whose login specifies no permissions. If it ignores
+   * a request, the ACL file decides.
+   */
   authorizer: authorizerFields,
-  /** The client ids of each user, with `*` as a wildcard. Nobody else may use them. The user `*` limits all other ids. @defaultValue every id is free */
+  /**
+   * The client ids reserved for each user, with `*` as a wildcard. Nobody else may use them. The user `*` limits all
+   * other ids.
+   * @defaultValue anyone may use any id
+   */
   clientIds: namesByUser,
-  /** The groups of shared subscriptions that each user may join, written like `clientIds`. @defaultValue every group is free */
+  /**
+   * The groups of shared subscriptions that each user may join, written like `clientIds`.
+   * @defaultValue anyone may join any group
+   */
   sharedGroups: namesByUser,
-  /** An ACL file in the format of mosquitto or EMQX, for clients whose login names no rights. @defaultValue they may do everything */
+  /**
+   * An ACL file in mosquitto or EMQX format, for clients whose login specifies no permissions.
+   * @defaultValue they may do everything
+   */
   aclFile: path(),
-  /** A hook that is asked before `logins`. */
+  /** An authentication hook that runs before `logins`. */
   authenticate: callback<BrokerAuthenticate>(),
   /** Methods of enhanced authentication for MQTT 5 clients, by name, such as `SCRAM-SHA-256`. @defaultValue none */
   authMethods: code<Readonly<Record<string, BrokerAuthMethod>>>(
@@ -183,17 +253,20 @@ export const mqttBrokerFields = fields({
   ),
   /** Allows a broker without logins on addresses that other machines can reach. @defaultValue false */
   insecure: boolean(),
-  /** Open connections of each listener. A further one takes the place of a connection without a login, or is closed. 0 and -1 mean no limit. */
+  /**
+   * Maximum number of open connections per listener. At the limit, a new connection replaces an unauthenticated one or
+   * is closed. 0 and -1 mean no limit.
+   */
   clientsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
-  /** Connections in their CONNECT phase; four times as many can wait. */
+  /** Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue. */
   connectingMax: count({ usual: 4096 }),
-  /** Longest time for CONNECT and authentication. */
+  /** Timeout for CONNECT and authentication. */
   connectTimeoutMs: duration({ usual: '10s' }),
-  /** Largest accepted packet. 0 and -1 mean the most that MQTT allows, 256 MiB. */
+  /** Maximum packet size. 0 and -1 mean the most that MQTT allows, 256 MiB. */
   packetBytesMax: orNoLimit(size({ usual: '1MiB', least: -1 }), { highest: 268_435_455 }),
-  /** Largest accepted CONNECT packet: the memory that a client can use before authentication. */
+  /** Maximum CONNECT packet size: the memory that a client can use before authentication. */
   connectBytesMax: size({ usual: '64KiB' }),
-  /** Bytes that can wait to be sent to a client. Above it, its QoS 0 messages are dropped and the others wait. */
+  /** Maximum size of a client's send buffer. Above it, QoS 0 messages are dropped and the others are queued. */
   bufferedBytesMax: size({ usual: '1MiB' }),
   ...brokerLimits.shape,
 });
@@ -203,37 +276,40 @@ export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
 
 /** Limits of the listener of an MQTT gateway. They count for each connection unless they say otherwise. */
 export const mqttGatewayLimits = fields({
-  /** Open connections of the whole listener. A further one takes the place of a connection without a login, or is closed. */
+  /** Maximum number of open connections. At the limit, a new connection replaces an unauthenticated one or is closed. */
   clientsMax: count({ usual: 20_000 }),
-  /** Connections of the whole listener that are in their CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest silent one is closed. */
+  /** Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest silent one is closed. */
   connectingMax: count({ usual: 1024 }),
-  /** Longest time for CONNECT and authentication, and longest time in the queue before. */
+  /** Timeout for CONNECT and authentication, and also for the wait in the queue before them. */
   connectTimeoutMs: duration({ usual: '10s' }),
-  /** Largest accepted packet. A slow sender can occupy that much memory. */
+  /** Maximum packet size. A slow sender can occupy that much memory. */
   packetBytesMax: size({ usual: '256KiB' }),
-  /** Largest accepted CONNECT packet: the memory that a client can use before authentication. */
+  /** Maximum CONNECT packet size: the memory that a client can use before authentication. */
   connectBytesMax: size({ usual: '16KiB' }),
-  /** Longest keep-alive period of MQTT 5 clients. MQTT 3.1.1 clients choose their own. */
+  /** Maximum keep-alive period of MQTT 5 clients. MQTT 3.1.1 clients choose their own. */
   keepAliveMaxMs: duration({ usual: '20m' }),
-  /** Longest silence of an MQTT 3.1.1 client without keep-alive. */
+  /** Idle timeout for MQTT 3.1.1 clients that disable keep-alive. */
   idleMs: duration({ usual: '1h' }),
-  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. */
+  /** Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. */
   inFlightMax: count({ usual: 32, most: 65_535 }),
-  /** QoS 1 messages that can wait to be sent to a client. Further ones are refused with `overloaded`. */
+  /** Maximum number of queued QoS 1 messages per client. Further ones are refused with `overloaded`. */
   queueMax: count({ usual: 128 }),
-  /** Bytes that can wait to be sent to a client. Above it the client is not read, and QoS 0 messages to it are refused. */
+  /**
+   * Maximum size of a client's send buffer. Above it, the gateway stops reading from the client and rejects QoS 0
+   * messages to it.
+   */
   bufferedBytesMax: size({ usual: '256KiB' }),
-  /** Longest wait for the acknowledgement of a client. After it the client is disconnected. */
+  /** Timeout for a client's acknowledgement. When it expires, the client is disconnected. */
   ackTimeoutMs: duration({ usual: '30s' }),
-  /** Topic filters that a client can subscribe to. */
+  /** Maximum number of topic filters per client. */
   filtersMax: count({ usual: 64 }),
-  /** Longest time that `stop` waits for connections to send their last bytes. */
+  /** Maximum time that `stop` waits for connections to send their last bytes. */
   stopTimeoutMs: duration({ usual: '1s' }),
 });
 
 /** The options of `createMqttGateway`. */
 export const mqttGatewayFields = fields({
-  /** `host:port` to listen on. Port 0 takes any free port. */
+  /** `host:port` to listen on. Port 0 picks any free port. */
   listen: text({ usual: '127.0.0.1:1883', expected: "host:port, such as '127.0.0.1:1883'" }),
   /**
    * Decides which clients may connect and which devices each of them may speak for. Without this hook every client may speak for every

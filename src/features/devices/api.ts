@@ -111,7 +111,7 @@ export interface DeviceEntry {
   /** A name for people; empty for none. It is stored as the label `name`, so an export has it among the labels. */
   readonly displayName?: string;
   readonly labels?: Readonly<Record<string, string>>;
-  /** If the product declares settings, `put` converts texts to their types, and refuses what does not fit. */
+  /** If the product declares settings, `put` converts strings to their types, and refuses what does not fit. */
   readonly settings?: Readonly<Record<string, unknown>>;
   /** Only logins read them. */
   readonly secrets?: Readonly<Record<string, string>>;

@@ -7,18 +7,18 @@ export const deviceMetrics = {
    * (above a limit, or a reply without a command), `refused`, `registered`, `kept`, `forgotten`, `wanted-written` (attempts to send [desired
    * values](../guide/wanted-state.md)), `wanted-refused`.
    */
-  events: declareCounter<'event'>('scalebus_devices_events_total', 'What the device directory did, by event'),
+  events: declareCounter<'event'>('scalebus_devices_events_total', 'Device directory activity, by event'),
   wantedWaiting: declareGauge(
     'scalebus_devices_wanted_waiting',
     'Online devices that this node has in memory because they wait for their desired values',
   ),
   unsent: declareGauge(
     'scalebus_devices_unsent',
-    'Devices of this node with a state or values that their record lacks yet',
+    'Devices on this node whose state or values are not yet in their record',
   ),
   /** `invalid`: messages with a wrong value. `unknown`: fields and events that the model lacks. `commandsRefused`: commands. */
   productEvents: declareCounter<'product' | 'event'>(
     'scalebus_product_events_total',
-    'What did not fit the model of a product, by event',
+    'Mismatches with the product model, by event',
   ),
 };

@@ -194,7 +194,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give the states of devices, and then each change',
+    summary: 'stream the states of devices, and then each change',
     input: fields(filter),
     wire: watch,
     tenants: { input: toClusterQuery, output: findOwnRow },
@@ -293,7 +293,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'send a command to all devices that match, until the client goes away',
+    summary: 'send a command to all devices that match, until the client disconnects',
     input: fields({ ...filter, product: required('a product, or * for all'), ...commandFields }),
     wire: commandAll,
     tenants: { input: toClusterCommand, output: findOwnRow },
@@ -314,7 +314,7 @@ export const operations = [
     flags: fields({
       labels,
       wait: flag('--wait <UNTIL>', 'when the command is done', choice(['replied', 'sent'])),
-      keepMs: flag('--keep <DURATION>', 'keep the command for a device that is away, such as 1h', duration()),
+      keepMs: flag('--keep <DURATION>', 'how long to queue the command for an offline device, such as 1h', duration()),
     }),
     run: async (work, { device: target, name, input, labels: given, wait, keepMs }) => {
       const { timeoutMs } = work;
@@ -341,13 +341,13 @@ export const operations = [
     },
   }),
   defineOperation({
-    summary: 'wait for the result of a command that is kept',
+    summary: 'wait for the result of a queued command',
     right: 'members',
     wire: defineWire(service, 'result', call<AboutDevice<{ id: string }>, DeviceCommandResult>(idempotent)),
   }),
   defineOperation({
     ...changeOne,
-    summary: 'cancel a command that is kept',
+    summary: 'cancel a queued command',
     input: fields({ device, id: required('the id of the kept command') }),
     send: inScope<{ device: string; id: string }>,
     wire: cancel,
@@ -357,7 +357,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'device cancel <device> <command>',
-    summary: 'cancel a command that is kept, by its name or id',
+    summary: 'cancel a queued command by name or id',
     run: async (work, { device: name, command: given }) => {
       const { kept = [] } = await work.ask(get, { device: name });
       const found = kept.findLast((one) => one.id === given || one.name === given);
@@ -392,8 +392,8 @@ export const operations = [
     cli: {
       usage: 'device put <device>',
       flags: fields({
-        displayName: flag('--display-name <TEXT>', 'a name for people'),
-        parent: flag('--parent <DEVICE>', 'the device that it sits behind'),
+        displayName: flag('--display-name <TEXT>', 'display name'),
+        parent: flag('--parent <DEVICE>', 'parent device, such as a gateway'),
         labels: flag('--label <NAME=VALUE>', 'set a label; can be repeated', pairs('label')),
         settings: flag(
           '--setting <NAME=VALUE>',
@@ -430,7 +430,7 @@ export const operations = [
   }),
   defineOperation({
     ...changeOne,
-    summary: 'forget a device and disconnect it',
+    summary: 'delete a device and disconnect it',
     input: fields({ device, history: flag('--history', 'also delete its readings, events and alarms', boolean()) }),
     send: inScope<{ device: string; history?: boolean }>,
     wire: remove,

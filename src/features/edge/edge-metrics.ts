@@ -4,11 +4,11 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 
 /** The metrics of edges and hubs. */
 export const edgeMetrics = {
-  hubAway: declareGauge('scalebus_edge_hub_away_ms', 'How long the hub cannot be reached; 0 while it can'),
+  hubAway: declareGauge('scalebus_edge_hub_away_ms', 'How long the hub has been unreachable; 0 while it is reachable'),
   waiting: declareGauge<'stream' | 'target'>('scalebus_edge_waiting', 'Records that the hub has not stored'),
   waitingBytes: declareGauge<'stream' | 'target'>(
     'scalebus_edge_waiting_bytes',
-    'About how many bytes the waiting records take',
+    'Approximate size of the waiting records in bytes',
   ),
   oldest: declareGauge<'stream' | 'target'>('scalebus_edge_oldest_ms', 'Age of the oldest waiting record'),
   sentBytes: declareCounter('scalebus_edge_sent_bytes_total', 'Bytes that the hub has stored, as they were sent'),

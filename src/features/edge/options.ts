@@ -30,7 +30,7 @@ export const edgeFields = fields({
       throw new Error(`give the name of an account, not '${name}'`);
     },
   ),
-  /** The key of the account: a text of at least 16 characters, or 32 bytes. */
+  /** The key of the account: a string of at least 16 characters, or 32 bytes. */
   key: having(keyField, {
     required: true,
     flag: '--hub-key <KEY>',
@@ -38,11 +38,11 @@ export const edgeFields = fields({
     key: 'hubKey',
     about: 'key of the account at the hub; SCALEBUS_HUB_KEY is safer',
   }),
-  /** The most that recorded events may take of the way to the hub in a second. @defaultValue no limit */
+  /** Maximum bandwidth for sending recorded events to the hub, in bytes per second. @defaultValue no limit */
   bytesPerSecond: size({ least: 1000 }),
 });
 
-/** Makes this node an edge of another cluster. For a whole cluster, give the same options, with `name`, to each node with a data folder. */
+/** Makes this node an edge of another cluster. For a whole cluster, pass the same options, with `name`, to each node with a data directory. */
 export interface EdgeOptions extends Given<typeof edgeFields> {}
 
 /** How a node reaches its hub. */

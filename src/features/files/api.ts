@@ -31,7 +31,7 @@ export interface PutFileOptions {
   /** The size, if it is known. A file that has no space is then refused before its first byte is sent. */
   readonly size?: number;
   /**
-   * Keeps an interrupted upload for an hour, and goes on with an earlier one of this name and `sha256`, which must be given. The source still
+   * Keeps an interrupted upload for an hour, and resumes an earlier one of this name and `sha256`, which must be given. The source still
    * begins with the first byte; what the cluster has is not sent again.
    */
   readonly resume?: boolean;
@@ -47,7 +47,7 @@ export interface GetFileOptions {
   readonly offset?: number;
   /** The number of bytes to read. @defaultValue all up to the end */
   readonly length?: number;
-  /** Fails with `conflict` if the file has another content. Give it with `offset` to go on with a download. */
+  /** Fails with `conflict` if the file has another content. Pass it with `offset` to resume a download. */
   readonly sha256?: string;
   /** Stops the download. */
   readonly signal?: AbortSignal;

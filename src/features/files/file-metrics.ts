@@ -2,5 +2,5 @@ import { declareCounter } from '../../io/metrics/declared-metric.js';
 
 /** The metrics of files. */
 export const fileMetrics = {
-  requests: declareCounter<'status'>('scalebus_file_requests_total', 'Requests at the port for files'),
+  requests: declareCounter<'status'>('scalebus_file_requests_total', 'Requests on the file download port'),
 };

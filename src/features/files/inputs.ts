@@ -62,7 +62,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
       name,
       expiresInMs: flag(
         '--expires-in <TIME>',
-        'how long it can be used, up to 365d',
+        'how long the URL is valid, up to 365d',
         duration({ usual: '1h', least: 1000, most: '365d' }),
       ),
     }),

@@ -19,7 +19,7 @@ const patient = { timeoutMs: 60_000 };
 
 /** What people and tools can ask about files. */
 export const operations = [
-  defineGroup('file', 'store files in the cluster, and sign addresses for devices'),
+  defineGroup('file', 'store files in the cluster, and sign URLs for devices'),
   defineOperation({
     ...view,
     summary: 'list the files',
@@ -31,7 +31,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give the size and the SHA-256 of a file',
+    summary: 'get the size and the SHA-256 of a file',
     input: inputs.name,
     wire: wires.info,
     tenants: ofFile,
@@ -49,8 +49,8 @@ export const operations = [
   }),
   defineCommand({
     usage: 'file get <name> [path]',
-    summary: 'write a file of the cluster to the disk',
-    flags: fields({ resume: flag('--resume', 'keep an interrupted download, and go on with an earlier one', toggle) }),
+    summary: 'download a file from the cluster',
+    flags: fields({ resume: flag('--resume', 'keep an interrupted download, and resume an earlier one', toggle) }),
     run: async (work, input) => (await import('./commands/get-file.js')).getFile(work, input),
   }),
   defineOperation({
@@ -76,7 +76,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'check an upload, and make it the file of its name',
+    summary: 'verify an upload and store it under its file name',
     input: inputs.finish,
     wire: wires.finish,
     tenants: ofFile,
@@ -97,8 +97,8 @@ export const operations = [
     usage: 'file put <path> [name]',
     summary: 'store a file in the cluster; it replaces one of the same name',
     flags: fields({
-      sha256: flag('--sha256 <HEX>', 'refuse other content', sha256Field),
-      resume: flag('--resume', 'keep an interrupted upload for an hour, and go on with an earlier one', toggle),
+      sha256: flag('--sha256 <HEX>', 'expected hash; other content is rejected', sha256Field),
+      resume: flag('--resume', 'keep an interrupted upload for an hour, and resume an earlier one', toggle),
     }),
     run: async (work, input) => {
       const { putFile } = await import('./commands/put-file.js');
@@ -108,7 +108,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'delete a file; its signed addresses end',
+    summary: 'delete a file and invalidate its signed URLs',
     input: inputs.name,
     wire: wires.remove,
     tenants: ofName,
@@ -123,7 +123,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'give a signed URL and its ticket, with which anybody can read the present content of a file',
+    summary: 'create a signed URL and its ticket, with which anybody can read the current content of a file',
     input: inputs.sign,
     wire: wires.sign,
     tenants: ofFile,

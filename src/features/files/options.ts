@@ -4,34 +4,37 @@ import { serverTls } from '../../io/tls/tls-fields.js';
 
 /** The option `files` of a node. */
 export const filesFields = fields({
-  /** Serves signed addresses by HTTP on this `host:port`. @defaultValue no port */
+  /** Serves signed URLs over HTTP on this `host:port`. @defaultValue no port */
   listen: address({
     flag: '--files <HOST:PORT>',
     variable: 'SCALEBUS_FILES',
     key: 'files',
-    about: 'serve signed addresses of files to devices, by HTTP',
+    about: 'serve signed file URLs to devices over HTTP',
   }),
-  /** How signed addresses begin, such as `http://files.example.com`. @defaultValue the host of this node and the port of `listen` */
+  /** The base of signed URLs, such as `http://files.example.com`. @defaultValue the host of this node and the port of `listen` */
   url: text({
     pattern: /^https?:\/\/[\w.:[\]-]+(?:\/[\w.~-]+)*\/?$/,
     expected: 'an address such as http://files.example.com',
     flag: '--files-url <URL>',
     variable: 'SCALEBUS_FILES_URL',
     key: 'filesUrl',
-    about: 'how devices reach the port of --files',
+    about: 'base URL at which devices reach the port of --files',
   }),
-  /** Turns on HTTPS at `listen`. */
+  /** Enables HTTPS on `listen`. */
   tls: serverTls,
-  /** The size of all files and uploads of the cluster. Give all nodes the same value. @defaultValue no limit but the disks */
+  /**
+   * Maximum total size of the cluster's files and uploads. Use the same value on all nodes.
+   * @defaultValue limited only by disk space
+   */
   bytesMax: size({
     flag: '--files-max <SIZE>',
     variable: 'SCALEBUS_FILES_MAX',
     key: 'filesMax',
-    about: 'the size of all files of the cluster',
+    about: 'maximum total size of the files in the cluster',
   }),
-  /** The number of all files and uploads of the cluster. Give all nodes the same value. @defaultValue `1000` */
+  /** Maximum number of files and uploads in the cluster. Use the same value on all nodes. @defaultValue `1000` */
   countMax: count({ most: 5000 }),
-  /** At an edge: the size of all files of the hub that this node keeps. @defaultValue `1GiB` */
+  /** On an edge: maximum total size of the hub's files that this node caches. @defaultValue `1GiB` */
   hubBytesMax: size(),
 });
 

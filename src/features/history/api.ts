@@ -43,7 +43,7 @@ export interface History {
   /**
    * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
    * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the space, and with `deadline-exceeded` after 10 minutes.
-   * The work goes on by itself.
+   * The work continues automatically.
    */
   compact(): Promise<readonly string[]>;
   /** The histories of the cluster, by name. */
@@ -94,7 +94,7 @@ export interface HistoryQuery extends HistorySelection {
   readonly by?: 'device' | 'all' | `label:${string}`;
   /** What a period without readings gets. @defaultValue 'empty', which is `null` */
   readonly fill?: HistoryFill;
-  /** The value whose time `hoursInState` counts. It is compared as a text. By default, `true` and all numbers but 0 count. */
+  /** The value whose time `hoursInState` counts. It is compared as a string. By default, `true` and all numbers but 0 count. */
   readonly state?: string | number | boolean;
 }
 
@@ -107,7 +107,7 @@ export interface HistoryAnswer extends HistoryCompleteness {
 
 /** A point for `write`. */
 export interface HistoryWrittenPoint extends Omit<HistoryPoint, 'properties'> {
-  /** By their paths. An object becomes further paths, a list becomes its JSON text, and `null` is no reading. */
+  /** By their paths. An object becomes further paths, an array becomes its JSON text, and `null` is not a reading. */
   readonly properties: Readonly<Record<string, HistoryValue | object | null>>;
 }
 

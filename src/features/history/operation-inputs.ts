@@ -58,7 +58,7 @@ export const queryInputs = {
     'one series for each device, for all, or for each value of label:NAME',
     unchecked<NonNullable<HistoryQuery['by']>>(anyText),
   ),
-  fill: flag('--fill <WAY>', `what a period without readings gets: ${fills.join(', ')}`, choice(fills)),
+  fill: flag('--fill <WAY>', `how to fill a period without readings: ${fills.join(', ')}`, choice(fills)),
   state: flag('--state <VALUE>', 'the value whose time hoursInState counts; true and all numbers but 0 by default'),
 };
 
@@ -76,7 +76,7 @@ const correctionInputs = {
 
 /** The inputs that choose readings to delete. */
 export const removedRangeInputs = {
-  time: flag('--time <TIME>', 'the time of one reading, in place of a range', instant),
+  time: flag('--time <TIME>', 'the time of one reading, instead of a range', instant),
   from: flag('--from <TIME>', 'a date, or a duration before now such as 2h', instant),
   to: flag('--to <TIME>', 'the end, which is not included', instant),
   zone: flag('--zone <NAME>', 'the time zone of dates, such as Europe/Berlin; UTC by default'),
@@ -88,19 +88,19 @@ export const removedRangeInputs = {
 export const moveInputs = {
   meter: flag(
     '--meter <PATH>',
-    'this meter was replaced, so the step between the two is no use; can be repeated',
+    'this meter was replaced, so the step between the two does not count as consumption; can be repeated',
     texts,
   ),
-  merge: flag('--merge', 'allow readings of both devices in the same time', toggle),
+  merge: flag('--merge', 'allow the readings of the two devices to overlap in time', toggle),
   ...correctionInputs,
 };
 
 /** The inputs that say how a file is read. */
 export const importInputs = {
   dryRun: flag('--dry-run', 'check every row, and store nothing', toggle),
-  device: flag('--device <PRODUCT/ID>', 'the device of rows that name none'),
-  product: flag('--product <NAME>', 'the product of rows that name none'),
-  zone: flag('--zone <NAME>', 'the time zone of times that name none, such as Europe/Berlin'),
+  device: flag('--device <PRODUCT/ID>', 'the device of rows that specify none'),
+  product: flag('--product <NAME>', 'the product of rows that specify none'),
+  zone: flag('--zone <NAME>', 'the time zone of times that specify none, such as Europe/Berlin'),
   timeColumn: flag(
     '--time-column <TITLE>',
     'the column with the time; repeat it for a date and a time of day; found by its cells by default',
@@ -123,10 +123,10 @@ export const importInputs = {
   ),
   repeatedHour: flag(
     '--repeated-hour <WHICH>',
-    'first or second: the hour of a time that the clocks repeat, if the order of the rows does not decide',
+    'first or second: which occurrence of a repeated daylight saving hour to use, if the row order is ambiguous',
     choice(['first', 'second']),
   ),
-  delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+  delimiter: flag('--delimiter <TEXT>', 'cell delimiter; detected from the header by default'),
   sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
   decimalComma: flag('--decimal-comma', 'numbers are written as 1.234,5', toggle),
   decimalPoint: flag('--decimal-point', 'numbers are written as 1,234.5', toggle),

@@ -51,7 +51,7 @@ export const operations = [
   defineGroup('readings', 'query, export and import what devices have reported'),
   defineOperation({
     ...view,
-    summary: 'give aggregates of readings for each period, as columns',
+    summary: 'get aggregates of readings for each period, as columns',
     input: fields(queryInputs),
     wire: wires.query,
     tenants: { input: toClusterQuestion, output: toOwnAnswer },
@@ -62,7 +62,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give the same aggregates as rows, for Grafana and other tools that read a table',
+    summary: 'get the same aggregates as rows, for Grafana and other tools that read a table',
     input: fields(queryInputs),
     tenants: 'by-view',
     http: 'GET /api/readings/rows',
@@ -85,7 +85,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give a page of readings as they were reported, by device and time',
+    summary: 'get a page of readings as they were reported, by device and time',
     input: fields({ ...selectionInputs, ...pageInputs }),
     wire: wires.points,
     tenants: { input: toClusterQuestion, output: toOwnPoints },
@@ -96,7 +96,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give all such readings in batches, with backpressure from the client',
+    summary: 'stream all such readings in batches, with backpressure from the client',
     input: fields(selectionInputs),
     wire: wires.read,
     tenants: { input: toClusterQuestion, output: toOwnPoints },
@@ -133,7 +133,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'store readings that came another way; one wrong point refuses all',
+    summary: 'store readings from another source; one invalid point rejects them all',
     input: fields({
       points: required('each with device, timeMs and properties', unchecked<readonly HistoryWrittenPoint[]>()),
       dryRun: optional('only check them', boolean()),
@@ -212,7 +212,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'give the history of a renamed or replaced device to another one',
+    summary: 'move the history of a renamed or replaced device to another one',
     input: fields({ device: required('product/id'), target: required('the device that gets it'), ...moveInputs }),
     wire: wires.move,
     tenants: { input: toClusterMove, output: unchanged },
@@ -224,7 +224,7 @@ export const operations = [
   }),
   defineCommand({
     usage: 'readings mv <device> <target>',
-    summary: 'give the history of a renamed or replaced device to another one',
+    summary: 'move the history of a renamed or replaced device to another one',
     flags: fields(moveInputs),
     run: async (work, input) => {
       const { device, target, dryRun } = input;
@@ -264,7 +264,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give a page of events, commands, connects and alarms, by time',
+    summary: 'get a page of events, commands, connects and alarms, by time',
     input: fields({ ...entryInputs, ...pageInputs }),
     wire: wires.entries,
     tenants: { input: toClusterQuestion, output: toOwnEntries },

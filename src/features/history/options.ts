@@ -26,7 +26,10 @@ export const historyFields = fields({
   keepMs: duration({ usual: '30d', ...keepLimits }),
   /** How long the hourly summaries of readings are kept. It is at least `keep`. @defaultValue `730d`, or `keep` if that is longer */
   keepSummariesMs: duration(keepLimits),
-  /** The size of the reports that may wait for compaction, or at an edge for the hub. More are refused. @defaultValue `4GiB` */
+  /**
+   * Maximum size of the reports waiting for compaction or, on an edge, for the hub. Further reports are rejected.
+   * @defaultValue `4GiB`
+   */
   inboxBytesMax: size({ least: '64MiB' }),
   /** The devices are divided among this many partitions, whose leaders spread over the nodes. It cannot be changed later. @defaultValue 1 */
   partitions: count({ most: 32 }),
@@ -41,7 +44,7 @@ export const historyResource = fields({
     most: 100,
   }),
   ...historyFields.shape,
-  /** A database that has the history, in place of the nodes. It has no hourly summaries. */
+  /** Stores the history in an external database instead of on the nodes. A database has no hourly summaries. */
   database: databaseFields,
 });
 
@@ -78,7 +81,7 @@ export const historyField = either([boolean(), keepAlone, checkedFields], {
   expected: 'true, a time from 1h such as 90d, or { keep, keepSummaries }',
   flag: '--history [KEEP]',
   variable: 'SCALEBUS_HISTORY',
-  about: 'record the readings, events and alarms of all devices, for 30d unless given; needs --data',
+  about: 'record the readings, events and alarms of all devices, for 30d by default; needs --data',
 });
 
 /** What a history keeps, as a program gives it. */

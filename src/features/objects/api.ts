@@ -65,7 +65,7 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
    * @defaultValue false; on a node with the option `copies` true, unless the type has `merge`, `copies: 1` or `stored: false`
    */
   readonly strict?: boolean;
-  /** Keeps the state in the data folder, on nodes that have one. @defaultValue true */
+  /** Keeps the state in the data directory, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
   /** Objects move in groups, the slots. A power of two up to 16,384, which can never change. @defaultValue 4096 */
   readonly slots?: number;

@@ -26,7 +26,7 @@ const manage = { right: ['manage', 'cluster'] } as const;
 /** What people and tools can ask to run a cluster. The addresses take names of members, and never the address of a server. */
 export const operations = [
   defineOperation({
-    summary: 'check the machine, the clock and the replicas of a running node, and say what to do',
+    summary: 'check the machine, the clock and the replicas of a running node, and suggest fixes',
     input: fields({ node: optional('this one unless given') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
@@ -70,7 +70,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'say what waits for a node that is away, and declare it lost for good',
+    summary: 'show what is waiting for a node that is down, and declare it permanently lost',
     input: fields({
       node: required('the node'),
       yes: flag('--yes', 'declare it lost; without this nothing changes', toggle),
@@ -96,16 +96,16 @@ export const operations = [
   }),
   defineOperation({ summary: 'read a part of a backup', right: requireBackup, wire: wires.readBackup }),
   defineOperation({ summary: 'end a backup', right: requireBackup, wire: wires.endBackup }),
-  defineOperation({ summary: 'say where a node keeps its data', right: ['view', 'cluster'], wire: wires.condition }),
+  defineOperation({ summary: 'show where a node keeps its data', right: ['view', 'cluster'], wire: wires.condition }),
   defineCommand({
     usage: 'backup <folder>',
-    summary: 'copy the data folders of all running nodes, as they are at one moment',
+    summary: 'take a point-in-time copy of the data directories of all running nodes',
     noAddress: 'It writes a folder, and that folder holds the keys of all accounts and devices.',
     run: async (work, { folder }) => (await import('./commands/back-up.js')).backUp(work, folder),
   }),
   defineLocalCommand({
     usage: 'restore <backup> [folder]',
-    summary: 'check a backup; with a new folder, also write the data folders of a separate cluster into it',
+    summary: 'verify a backup; given a new directory, also restore it there as a separate cluster',
     flags: fields({
       voter: flag(
         '--voter <NAME=HOST:PORT>',
@@ -127,7 +127,7 @@ export const operations = [
       to: required('the node that receives'),
       durationMs: optional('up to 1m', duration({ least: 0, usual: '3s' })),
       bytes: optional('size of a message', size({ least: 0, usual: 100 })),
-      inFlight: optional('messages on their way at once', having(whole, { usual: 256 })),
+      inFlight: optional('number of messages in flight', having(whole, { usual: 256 })),
     }),
     wire: wires.sendLoad,
     http: 'POST /api/bench',
@@ -148,22 +148,22 @@ export const operations = [
     flags: fields({
       to: flag('--to <NAME>', 'node that gets the events and calls; default any other node'),
       mqtt: flag('--mqtt <HOST:PORT>', 'broker to measure; a second address after a comma is that of the subscriber'),
-      durationMs: flag('--duration <TIME>', 'time for each figure', duration({ usual: '3s' })),
+      durationMs: flag('--duration <TIME>', 'duration of each measurement', duration({ usual: '3s' })),
       bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ usual: 100 })),
-      inFlight: flag('--in-flight <N>', 'messages on their way at once', having(aboveZero, { usual: 256 })),
+      inFlight: flag('--in-flight <N>', 'number of messages in flight', having(aboveZero, { usual: 256 })),
     }),
     run: async (work, { durationMs, bytes, inFlight, ...targets }) =>
       (await import('./commands/measure-cluster.js')).measureCluster(work, targets, { durationMs, bytes, inFlight }),
   }),
   defineOperation({
-    summary: 'show what each voter does; it needs no majority',
+    summary: 'show the state of each voter; it needs no majority',
     http: 'GET /api/registry/voters',
     right: ['view', 'registry'],
     answer: (_input, { node }) => ask(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersMs }),
     commands: ['registry voters status'],
   }),
   defineOperation({
-    summary: 'make a member with a data folder a voter',
+    summary: 'make a member with a data directory a voter',
     input: fields({ node: required('the name of the member') }),
     wire: wires.addVoter,
     http: 'POST /api/registry/voters/add',

@@ -9,7 +9,7 @@ export interface Rollouts {
   status(name: string): Promise<RolloutStatus>;
   /** One page of its devices, sorted by name across all pages. */
   devices(name: string, query?: RolloutDeviceQuery): Promise<RolloutDevicePage>;
-  /** No order leaves after this has resolved. Devices that have one go on. Rejects with `conflict` if it has ended. */
+  /** No order leaves after this has resolved. Devices that have one continue. Rejects with `conflict` if it has ended. */
   pause(name: string): Promise<RolloutStatus>;
   /** Goes on after a pause or a halt. A rollout that is done looks for new devices. Rejects with `conflict` if it was cancelled. */
   resume(name: string): Promise<RolloutStatus>;

@@ -25,7 +25,7 @@ const change = { ...aboutOne, right: ['manage', 'devices'], hasStrictQuery: true
 
 /** What people and tools can ask about rollouts. */
 export const operations = [
-  defineGroup('rollout', 'follow and steer updates of firmware'),
+  defineGroup('rollout', 'monitor and control firmware updates'),
   defineOperation({
     ...view,
     summary: 'list the rollouts with their progress',
@@ -50,7 +50,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give a page of the devices of a rollout',
+    summary: 'get a page of the devices of a rollout',
     input: fields({ name, state, ...page }),
     wire: wires.devices,
     tenants: { input: toClusterInput, output: toOwnPage },
@@ -75,7 +75,7 @@ export const operations = [
   defineOperation({
     ...view,
     ...aboutOne,
-    summary: 'give the progress of a rollout, until it is done, halted or cancelled',
+    summary: 'stream the progress of a rollout, until it is done, halted or cancelled',
     wire: wires.watch,
     http: 'GET /api/rollouts/live',
     events: itemEvents,
@@ -99,7 +99,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'let no more orders of a rollout leave; devices that have one go on',
+    summary: 'pause a rollout; devices that already have an update order continue',
     wire: wires.pause,
     http: 'POST /api/rollouts/pause',
     answer: (input, request) => askInScope(request, wires.pause, input),
@@ -107,7 +107,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'let a rollout go on after a pause or a halt',
+    summary: 'resume a paused or halted rollout',
     wire: wires.resume,
     http: 'POST /api/rollouts/resume',
     answer: (input, request) => askInScope(request, wires.resume, input),
@@ -115,7 +115,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'end a rollout for good; devices that have an order go on',
+    summary: 'cancel a rollout permanently; devices that already have an update order continue',
     wire: wires.cancel,
     http: 'POST /api/rollouts/cancel',
     answer: (input, request) => askInScope(request, wires.cancel, input),
@@ -123,7 +123,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'give the failed devices of a rollout a new order',
+    summary: 'retry the update on the failed devices of a rollout',
     input: fields({ name, device: flag('--device <PRODUCT/ID>', 'only this device') }),
     wire: wires.retry,
     http: 'POST /api/rollouts/retry',
@@ -132,7 +132,7 @@ export const operations = [
     cli: { usage: 'rollout retry <name>', lines: statusToLine },
   }),
   defineOperation({
-    summary: 'give the order of a device that asks for it',
+    summary: 'get the order of a device that asks for it',
     right: 'members',
     wire: memberWires.order,
   }),

@@ -14,17 +14,20 @@ export const rolloutResource = fields({
   devices: list(text({ most: 256 }), { single: true, least: 1, most: 1000 }),
   /** The name of the firmware among the files of the cluster. */
   file: text({ required: true, most: 256 }),
-  /** The content that the file must have, in hexadecimal. @defaultValue its content when the rollout starts */
+  /** The expected SHA-256 hash of the file, in hexadecimal. @defaultValue its hash when the rollout starts */
   sha256: text({ pattern: /^[\da-f]{64}$/i, expected: '64 hexadecimal digits' }),
   /** The version that a device reports after its update. */
   version: text({ required: true, most: 100 }),
-  /** The title in the order. @defaultValue the name of the file */
+  /** The title in the update order. @defaultValue the name of the file */
   title: text({ most: 256 }),
-  /** The messages that the devices understand. */
+  /** The update protocol that the devices understand. */
   protocol: choice(['json', 'jetlinks', 'thingsboard', 'tasmota', 'shelly'], { usual: 'json' }),
   /** The property in which a device reports its version. @defaultValue `firmware`, or `current_fw_version` for ThingsBoard */
   property: text({ most: 128 }),
-  /** How many devices have an order by the end of each wave: a number, a share, or `all`. A last wave has all others. */
+  /**
+   * How many devices have received an update order by the end of each wave: a number, a percentage or `all`. A final
+   * wave covers the remaining devices.
+   */
   waves: list(
     text({
       pattern: /^(?:all|[1-9]\d{0,8}|(?!0+(?:\.0+)?\s?%)(?:100|\d\d?(?:\.\d{1,3})?)\s?%)$/,
@@ -34,13 +37,13 @@ export const rolloutResource = fields({
   ),
   /** The time between the end of a wave and the next one. */
   wavePauseMs: duration({ usual: '0s', least: 0, most: '30d' }),
-  /** The most devices with an open order, from 1 to 1000. */
+  /** Maximum number of devices updating at the same time, from 1 to 1000. */
   atOnce: count({ usual: 100, most: 1000 }),
   /** The rollout halts when a larger share of a wave fails. With `100%` it never halts. */
   failedMax: text({ usual: '5%', pattern: percent, expected: 'a share such as 5%' }),
-  /** The time from the order of a device to the report of its new version. After it the device has failed. */
+  /** How long a device has, after its update order, to report the new version. It then counts as failed. */
   timeoutMs: duration({ usual: '30m', least: '1s', most: '2d' }),
-  /** The time of day in which orders leave, such as `22:00-04:30`. @defaultValue all day */
+  /** The daily window in which update orders are sent, such as `22:00-04:30`. @defaultValue all day */
   hours: text({
     pattern: new RegExp(`^${clockTime}\\s?-\\s?(?:${clockTime}|24:00)$`),
     expected: 'two times such as 22:00-04:30',

@@ -7,5 +7,5 @@ export const rolloutMetrics = {
    * `look-failed` (the directory did not answer), `version-unanswered`, `answer-failed`, `lead-taken`, `lead-lost`. Any node: `progress-unkept` (the
    * device must send it again).
    */
-  events: declareCounter<'event'>('scalebus_rollouts_events_total', 'What the rollouts did, by event'),
+  events: declareCounter<'event'>('scalebus_rollouts_events_total', 'Rollout activity, by event'),
 };

@@ -7,7 +7,7 @@ import type { RuleServices } from './api/rule-services.js';
 export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
 
 /**
- * A running step of a rule. It takes a message and calls `output` for each message that goes on to the next steps. It MUST NOT call `output`
+ * A running step of a rule. It takes a message and calls `output` for each message that continues to the next steps. It MUST NOT call `output`
  * after it has returned or, if it returned a promise, after that promise has settled. An error ends this message only, and the rule counts
  * it. Each running rule has its own steps, and they get no message after the rule has stopped.
  */
@@ -32,7 +32,7 @@ export interface RuleNode {
  */
 export interface RuleStep<Settings = unknown> {
   /**
-   * A `filter` decides which messages go on. An `action` gets each message that passed all filters; all actions of a rule get the same message.
+   * A `filter` decides which messages pass. An `action` gets each message that passed all filters; all actions of a rule get the same message.
    * @defaultValue 'action'
    */
   readonly role?: 'filter' | 'action';
@@ -68,7 +68,7 @@ export interface RuleField {
   ): RuleValue<string>;
   /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
   value(): RuleValue;
-  /** A whole number of at least 1. */
+  /** An integer of at least 1. */
   count(what: string): number;
   /** A time such as `500ms`, `30s`, `5m`, `1h` or `1d`, in milliseconds. */
   duration(what: string): number;

@@ -95,7 +95,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'show a rule, or what it remembers of one key',
+    summary: 'show a rule, or its state for one key',
     input: fields({ name: rule, key: optional('also what the rule remembers of this key') }),
     wire: info,
     tenants: { input: toClusterRule, output: findOwnInfo },
@@ -125,17 +125,17 @@ export const operations = [
   }),
   defineCommand({
     usage: 'rule pause <name>',
-    summary: 'let a rule drop its events and hold its timers',
+    summary: 'pause a rule: it drops its events and holds its timers',
     run: (work, { name }) => pauseRule(work, name, true),
   }),
   defineCommand({
     usage: 'rule resume <name>',
-    summary: 'let a paused rule work again',
+    summary: 'resume a paused rule',
     run: (work, { name }) => pauseRule(work, name, false),
   }),
   defineOperation({
     ...view,
-    summary: 'give what a rule does with each event',
+    summary: 'stream what a rule does with each event',
     input: fields({
       name: rule,
       summary: optional('each second one entry for each step and outcome, with their `count`', boolean()),
@@ -175,7 +175,7 @@ export const operations = [
   }),
   defineOperation({
     ...trial,
-    summary: 'give the mistakes of a text, or its flow',
+    summary: 'validate rule YAML, and return its errors or its flow',
     wire: defineWire(rules, 'check', call<{ readonly text: string }, RuleCheck>(idempotent)),
     http: 'POST /api/rules/check',
     commands: ['rule try'],
@@ -199,7 +199,7 @@ export const operations = [
   }),
   defineOperation({
     ...trial,
-    summary: 'say what a text would change',
+    summary: 'show what rule YAML would change',
     http: 'POST /api/rules/diff',
     tenants: 'by-view',
     answer: diffRules,
@@ -261,7 +261,7 @@ export const operations = [
   }),
   defineOperation({
     ...changeAlarm,
-    summary: 'mark an alarm as seen, which ends its repetitions and escalations',
+    summary: 'acknowledge an alarm, which stops its reminders and escalations',
     wire: acknowledge,
     tenants: alarmOfTenant,
     answer: (input, request) => changeInScope(acknowledge, input, request),
@@ -271,7 +271,7 @@ export const operations = [
   }),
   defineOperation({
     ...changeAlarm,
-    summary: 'end an alarm by hand',
+    summary: 'clear an alarm manually',
     wire: clear,
     tenants: alarmOfTenant,
     answer: (input, request) => changeInScope(clear, input, request),

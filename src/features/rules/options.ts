@@ -20,19 +20,19 @@ const pem = secret('PEM text, ${NAME}, { env: NAME }, { file: NAME } or !file');
 /** The field `tls` of a step. A rule may use only its secrets, so a plain text is never a path. */
 export const tlsFields = fields(
   {
-    /** The authorities that the certificate of the server must come from. @defaultValue those that Node.js trusts */
+    /** The trusted CA certificates. @defaultValue those that Node.js trusts */
     ca: pem,
-    /** The certificate of this side, with its chain. */
+    /** The client certificate and its chain. */
     cert: pem,
     /** The private key of `cert`. */
     key: pem,
     /** The passphrase of an encrypted `key`. */
     passphrase: login,
-    /** The list of revoked certificates. */
+    /** The certificate revocation list. */
     crl: pem,
-    /** The name that the certificate of the server must have. @defaultValue the host */
+    /** The host name to verify in the server's certificate. @defaultValue the host */
     servername: login,
-    /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+    /** `false` disables certificate verification, so anyone can impersonate the server. @defaultValue true */
     verify: boolean(),
   },
   { expected: 'a map such as { ca: { file: ca.pem } }' },
@@ -50,19 +50,19 @@ export const addressField = template('one mail address, such as ann@example.com'
 /** The step `command`. */
 export const commandFields = fields(
   {
-    /** The product of the device. It may hold `{expressions}`. */
+    /** The product of the device. It may contain `{expressions}`. */
     product: required(template("the device's product, which may hold {expressions}")),
     /** The id of the device, such as `'{device}'`. */
     device: required(template("the device's id, such as '{device}'")),
-    /** The name of the command. It may hold `{expressions}`. */
+    /** The name of the command. It may contain `{expressions}`. */
     name: required(template('the name of the command')),
-    /** What the device gets. Each text in it is an expression. */
+    /** The input of the command. Each string in it is an expression. */
     input: value(),
-    /** The longest wait for the answer. */
+    /** Response timeout. */
     timeoutMs,
-    /** The topic for the answer of the device, or for the reason why there is none. */
+    /** The topic for the device's response, or for the reason why there is none. */
     answerTo: topic('a topic, such as /answer/{device}'),
-    /** Whether the step waits for the answer, or only until the command is sent. */
+    /** Whether the step waits for the response, or only until the command is sent. */
     wait: choice(['replied', 'sent'], { usual: 'replied' }),
     /** Whether a command to a device that is offline fails, or is kept until the device returns. */
     ifOffline: choice(['fail', 'keep'], { usual: 'fail' }),
@@ -79,9 +79,9 @@ export const callFields = fields(
     service: required(text({ expected: 'the name of a service' })),
     /** The name of its method. */
     method: required(text({ expected: 'the name of a method' })),
-    /** The input of the method. Each text in it is an expression. @defaultValue the result of `select` */
+    /** The input of the method. Each string in it is an expression. @defaultValue the result of `select` */
     input: value(),
-    /** The longest wait for the answer. */
+    /** Response timeout. */
     timeoutMs,
   },
   { expected: 'a call: a map with service and method' },
@@ -90,17 +90,20 @@ export const callFields = fields(
 /** The step `http`. */
 export const httpFields = fields(
   {
-    /** Where the request goes. It may hold secrets, and `{expressions}` after the host. */
+    /** The request URL. It may contain secrets, and `{expressions}` after the host. */
     url: required(url),
-    /** The method of the request. */
+    /** The HTTP method. */
     method: choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE'], { usual: 'POST' }),
-    /** Headers by name. Their texts may hold secrets and `{expressions}`. */
+    /** Headers by name. Their values may contain secrets and `{expressions}`. */
     headers: map(headerField),
-    /** Each text in it is an expression. @defaultValue the result of `select`, but none for `GET` and `DELETE` */
+    /**
+     * The request body. Each string in it is an expression.
+     * @defaultValue the result of `select`, but none for `GET` and `DELETE`
+     */
     body: value(),
-    /** The longest wait for the answer. */
+    /** Response timeout. */
     timeoutMs,
-    /** Certificates for a URL with `https://`. */
+    /** TLS options for an `https://` URL. */
     tls: tlsFields,
   },
   { expected: 'a request: a map with url' },
@@ -115,9 +118,9 @@ export const mailFields = fields(
     user: login,
     /** The password of the user. It is a secret. */
     password: login,
-    /** The address of the sender. It may hold `{expressions}`. */
+    /** The address of the sender. It may contain `{expressions}`. */
     from: required(addressField),
-    /** One address, or a list of them. They may hold `{expressions}`. */
+    /** The recipient's address, or an array of addresses. They may contain `{expressions}`. */
     to: required(list(addressField, { single: true, expected: 'a mail address or a list of them' })),
   },
   { expected: 'a map with server, from and to' },
@@ -126,27 +129,30 @@ export const mailFields = fields(
 /** The step `notify`. */
 export const notifyFields = fields(
   {
-    /** Gives the text to the receiver of this name. */
+    /** Sends the message to the receiver with this name. */
     receiver: text({ expected: 'the name of a receiver' }),
     /** Sends the text as mail. */
     mail: mailFields,
-    /** Posts the text to this URL. It may hold secrets, and `{expressions}` after the host. */
+    /** Posts the text to this URL. It may contain secrets, and `{expressions}` after the host. */
     webhook: url,
     /** The subject of the mail. @defaultValue the text */
     subject: template('the subject, which may hold {expressions}'),
-    /** The message. It may hold `{expressions}`. */
+    /** The message. It may contain `{expressions}`. */
     text: required(template('the text of the message, which may hold {expressions}')),
-    /** What the webhook gets. Its expressions know the finished `text`. @defaultValue `{ text: text }` */
+    /** The webhook's request body. Its expressions can use the rendered `text`. @defaultValue `{ text: text }` */
     body: value(),
-    /** Headers for the webhook, by name. Their texts may hold secrets and `{expressions}`. */
+    /** Headers for the webhook, by name. Their values may contain secrets and `{expressions}`. */
     headers: map(headerField),
-    /** At most one message of each key passes in this time. The newest one about an alarm is sent when the time is over. */
+    /** Sends at most one message per key in this interval. The latest message about an alarm is sent when the interval ends. */
     every: time('the least time between two messages, such as 15m'),
-    /** What `every` limits separately. @defaultValue the key of the rule or else the topic, with the state of an alarm */
+    /**
+     * The key by which `every` throttles messages.
+     * @defaultValue the key of the rule or else the topic, with the state of an alarm
+     */
     key: expression('an expression that gives what is limited separately'),
-    /** The longest wait for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
+    /** Timeout for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
     timeoutMs,
-    /** Certificates for the server. With it, mail leaves only with TLS. */
+    /** TLS options for the server. If set, mail is sent only over TLS. */
     tls: tlsFields,
   },
   { expected: 'a map with text, and mail or webhook' },
@@ -157,11 +163,11 @@ export const setFields = fields(
   {
     /** The name of the shared map. */
     map: required(text({ expected: 'the name of a shared map' })),
-    /** An expression that gives the key of the entry. */
+    /** An expression that returns the key of the entry. */
     key: required(expression('an expression that gives the key, such as device')),
-    /** Each text in it is an expression. `null` deletes the entry. @defaultValue the result of `select` */
+    /** The value to store. Each string in it is an expression. `null` deletes the entry. @defaultValue the result of `select` */
     value: value(),
-    /** How long the entry stays. @defaultValue for ever */
+    /** The time to live of the entry. @defaultValue no expiry */
     ttl: time('how long the entry stays, such as 1h'),
   },
   { expected: 'a map with map, key and value' },
@@ -172,7 +178,7 @@ function queue(kind: string) {
   const long = fields({
     /** The name of the stream or bridge. */
     name,
-    /** The topic that the event gets there. @defaultValue the one that it came on */
+    /** The topic of the event in the stream or bridge. @defaultValue its original topic */
     topic: topic('a topic, such as /hot/{device}'),
   });
   return either([name, long]);
@@ -205,11 +211,11 @@ const steps: Field<unknown, unknown, 'optional'> = having(
 
 /** What a rule and an item of `steps` have in common. */
 export const actionFields = {
-  /** A condition. Only the events for which it is true go on. */
+  /** A condition. Only events for which it is true pass. */
   where: condition('a condition, such as value.properties.temperature > 30'),
-  /** At most one output of each key passes in this time. It cannot be used with `alarm`. Without `each`, one node counts in its memory, by `key` or else by topic. */
+  /** Passes at most one output per key in this interval. It cannot be used with `alarm`. Without `each`, one node counts in its memory, by `key` or else by topic. */
   everyMs: duration({ expected: 'the least time between two outputs, such as 5s' }),
-  /** The value that actions send. Each text in it is an expression. @defaultValue the value of the event, or the aggregates */
+  /** The value that actions send. Each string in it is an expression. @defaultValue the value of the event, or the aggregates */
   select: value(),
   /** Publishes on this topic. An `{expression}` becomes one segment. */
   to: topic('a topic, such as /alarm/{device}'),
@@ -217,9 +223,9 @@ export const actionFields = {
   command: commandFields,
   /** Calls a method of a service. */
   call: callFields,
-  /** Sends a request. */
+  /** Sends an HTTP request. */
   http: httpFields,
-  /** Sends a text to people, by mail, webhook or receiver. */
+  /** Sends a notification by mail, webhook or receiver. */
   notify: notifyFields,
   /** Appends to a stream. */
   stream: queue('stream'),
@@ -229,11 +235,11 @@ export const actionFields = {
   set: setFields,
   /** Steps that run in order. */
   steps,
-  /** Steps that run side by side. */
+  /** Steps that run concurrently. */
   parallel: steps,
-  /** How often each action is tried. @defaultValue once */
+  /** The retry policy for each action. @defaultValue no retries */
   retry: either([retryFields, retriesField, timesFields]),
-  /** Steps that run after a failure. They know `error.step`, `error.code` and `error.message`. */
+  /** Steps that run after a failure. They can use `error.step`, `error.code` and `error.message`. */
   onFailure: steps,
 };
 
@@ -246,9 +252,9 @@ export const stepFields = fields(
     if: condition('a condition, such as value.level < 20'),
     /** The steps that run if the condition of `if` is false. */
     else: steps,
-    /** The step runs for each `item` of this list, in order, up to 10,000. */
+    /** The step runs for each `item` of this array, in order, up to 10,000. */
     forEach: expression('an expression that gives a list'),
-    /** The next step runs although this one has failed. */
+    /** Continues with the next step even if this one fails. */
     optional: boolean({ usual: false }),
     /** Waits before the next step. */
     delay: duration({
@@ -266,7 +272,7 @@ const stepList = list(stepFields, { single: true });
 /** An item of `escalate`. */
 export const escalationFields = fields(
   {
-    /** The step runs when nobody has acknowledged the alarm for this time since its raise. */
+    /** The step runs if the alarm is still unacknowledged this long after it was raised. */
     after: required(
       duration({ bare: 'refused', least: '1s', most: '30d', expected: 'the time since the raise, such as 15m' }),
     ),
@@ -281,9 +287,9 @@ export const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } 
 /** The long form of `window`. */
 export const windowFields = fields(
   {
-    /** The length of a window that ends at round times. */
+    /** The length of a window that is aligned to the clock. */
     size: time(windowWhat),
-    /** The time between the ends of two such windows. @defaultValue `size` */
+    /** The interval between the ends of consecutive windows. @defaultValue `size` */
     every: time('the time between the ends of two windows, such as 5m'),
     /** The zone whose days the windows follow. @defaultValue that of the rule */
     timeZone,
@@ -324,9 +330,9 @@ export const totalFields = fields(
     ),
     /** Each value of this label is a key with totals of its own. @defaultValue one key, `all` */
     byLabel: text({ expected: 'the name of a label, such as site' }),
-    /** An older value does not count. @defaultValue no limit */
+    /** Values older than this are ignored. @defaultValue no limit */
     maxAge: time('the age up to which a value counts, such as 15m'),
-    /** The time between two totals. */
+    /** The interval between totals. */
     every: duration({
       usual: '10s',
       bare: 'refused',
@@ -351,20 +357,20 @@ export const alarmFields = fields(
     raise: condition('a condition, such as value.properties.temperature > 80'),
     /** The condition that clears it. @defaultValue `raise` is false */
     clear: condition('a condition, such as value.properties.temperature < 75'),
-    /** The time for which `raise` must hold, or an expression that gives it. */
+    /** How long `raise` must hold, as a duration or an expression. */
     for: wait('the time for which raise must hold, such as 30s'),
-    /** The time for which the alarm must be over before it clears, or an expression that gives it. */
+    /** How long the alarm condition must be over before the alarm clears, as a duration or an expression. */
     clearFor: wait('the time for which the alarm must be over, such as 1m'),
-    /** How often `raise` must be true in the time `within`. */
+    /** How many times `raise` must be true during `within`. */
     times: count({
       most: 1000,
       expected: 'how often raise must be true, such as 3, and at most 1000; count more in a window',
     }),
     /** The time in which `times` are counted. */
     within: time('the time in which times are counted, such as 10m'),
-    /** In place of `raise`: the time without an event that raises the alarm, or an expression that gives it. */
+    /** Replaces `raise`: raises the alarm after this long without an event. It is a duration or an expression. */
     silent: wait('the time without an event, such as 10m'),
-    /** The time between two reminders. */
+    /** The interval between reminders. */
     repeat: duration({ bare: 'refused', least: '1m', expected: 'the time between two reminders, such as 15m' }),
     /** With `evaluate`, `null` is a value like any other, and `has(x) && x > 80` is false without `x`. With `unknown`, neither raises or clears the alarm. @defaultValue `unknown` */
     ifMissing: choice(['unknown', 'evaluate']),
@@ -387,7 +393,7 @@ export const joinFields = fields(
     map: text(),
     /** A topic with `{expressions}`, whose last value is joined. */
     latest: text(),
-    /** For `table` and `map`: an expression that gives the key to look up. */
+    /** For `table` and `map`: an expression that returns the key to look up. */
     key: expression('an expression that gives the key to look up, such as device'),
   },
   { expected: joinWhat },
@@ -398,20 +404,20 @@ export const ruleFields = fields(
   {
     /** Unique in the cluster. Nodes that load a rule of the same name share its events and its state. */
     name: required(text({ expected: 'the name of the rule, unique in the cluster' })),
-    /** A topic pattern, or a list of them. Expressions know the names in `{braces}`. */
+    /** A topic pattern, or an array of patterns. Names in `{braces}` become variables in expressions. */
     from: list(text(), {
       single: true,
       expected: 'a topic pattern or a list of them, such as /device/boiler/{device}/message/property/report',
     }),
-    /** A cron expression, in place of `from`. */
+    /** A cron expression, instead of `from`. */
     at: text({ expected: "a cron expression, such as '0 7 * * 1-5'" }),
     /** Combines the latest values of the devices of `from`. The other fields then get these totals as reports. */
     total: totalFields,
     /** The time zone of `at` and `window`. @defaultValue `UTC` */
     timeZone,
-    /** An expression that gives the key that state belongs to, such as `device`. @defaultValue one key, `all` */
+    /** An expression that returns the key that state belongs to, such as `device`. @defaultValue one key, `all` */
     each: expression('an expression that gives the key, such as device'),
-    /** An expression that gives the time of the event. @defaultValue the time of its arrival */
+    /** An expression that returns the time of the event. @defaultValue the time of its arrival */
     time: expression('an expression that gives milliseconds since 1970, such as value.timeMs'),
     /** With `time`: how long to wait for older events. */
     late: duration({
@@ -421,27 +427,30 @@ export const ruleFields = fields(
       most: '1d',
       expected: 'how long to wait for late events, such as 10s',
     }),
-    /** Gives names to a row of a table, the last value of a topic, or an entry of a shared map. */
+    /** Joins a table row, the last value of a topic or a shared map entry, each under a name. */
     with: map(joinFields, { expected: 'names with their sources, such as limit: { table: limits.csv, key: product }' }),
-    /** Collects events. A time alone is its `size`. */
+    /** Collects events into windows. A duration is shorthand for `size`. */
     window: either([windowFields.shape.size, windowFields]),
     /** What a window computes, by name. @defaultValue `{ count: count }` */
     aggregate: map(either([choice(['count']), aggregateFields])),
-    /** Only the windows for which this condition is true go on. */
+    /** Only windows for which this condition is true pass. */
     having: condition('a condition, such as samples >= 3'),
     /** Raises and clears an alarm. */
     alarm: alarmFields,
-    /** Up to 10 steps, each with the time `after` which it runs for an alarm that nobody acknowledges. */
+    /** Up to 10 steps for an unacknowledged alarm. Each runs after the delay in its `after` field. */
     escalate: having(
       lazy(() => list(escalationFields, { single: true })),
       { expected: 'a list of steps with times, such as [{ after: 15m, to: /page }]' },
     ),
     ...actionFields,
-    /** An expression that gives the key of what is published. @defaultValue `each` */
+    /** An expression that returns the key of what is published. @defaultValue `each` */
     key: expression('an expression that gives a text'),
     /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
     placement: choice(['one', 'spread'], { usual: 'one' }),
-    /** A key then never has two owners, and stops in a part of the cluster without a majority. @defaultValue false; with the node option `copies`, true for a rule with state */
+    /**
+     * Ensures that a key never has two owners. Processing stops in a part of the cluster that has no majority.
+     * @defaultValue false; with the node option `copies`, true for a rule with state
+     */
     strict: boolean(),
   },
   { expected: 'a rule: a map with name, from, and to or command' },

@@ -30,13 +30,13 @@ export interface RuleRunnerDeps {
 
 /** How rules run. */
 export const runnerFields = fields({
-  /** Keys that one rule remembers at this node. Beyond it the key that was unused for longest is forgotten, unless it has a timer or an alarm. */
+  /** Maximum number of keys per rule on this node. Beyond it, the least recently used key is evicted, unless it has a timer or an alarm. */
   keysMax: count({ usual: 100_000 }),
-  /** Events of one rule that are handled at the same time. Only steps that wait, such as commands, reach this number. */
+  /** Maximum number of events that one rule handles concurrently. Only steps that wait, such as commands, reach this number. */
   concurrencyMax: count({ usual: 256 }),
-  /** Events of one rule that can wait. Beyond it the oldest ones are dropped and counted as lost. */
+  /** Maximum number of queued events per rule. Beyond it the oldest ones are dropped and counted as lost. */
   queueMax: count({ usual: 4096 }),
-  /** Longest time that `stop` waits for running commands. */
+  /** Maximum time that `stop` waits for running commands. */
   drainMs: duration({ usual: '2s', least: 0 }),
 });
 

@@ -70,9 +70,9 @@ export interface LocalMap<Value = unknown> {
   close(): void;
 }
 
-/** A whole number that begins at 0. After a partition the changes of both sides count. */
+/** An integer that begins at 0. After a partition the changes of both sides count. */
 export interface SharedCounter extends SharedCollection {
-  /** Adds a whole number, 1 by default. Resolves with the new value. */
+  /** Adds an integer, 1 by default. Resolves with the new value. */
   add(amount?: number): Promise<number>;
   get(): Promise<number>;
   /** The value first, then each new one. Values that follow each other quickly may be skipped. */

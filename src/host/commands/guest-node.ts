@@ -41,7 +41,7 @@ export interface NodeStats {
 export interface GuestSendOptions {
   /** In a group with the strategy `by-key`, events with the same key go to the same member. */
   readonly key?: string;
-  /** Names with texts that travel beside the value. */
+  /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The event is dropped if it is not delivered in this time, in milliseconds. */
   readonly ttlMs?: number;

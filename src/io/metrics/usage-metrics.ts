@@ -6,10 +6,10 @@ export const usageMetrics = {
   build: declareGauge<'version' | 'commit'>('scalebus_build_info', 'Always 1, with the version of scalebus as labels'),
   cpu: declareCounter('scalebus_process_cpu_ms_total', 'CPU time of all threads'),
   /** At 1,000 ms a second, the node can do no more. */
-  busy: declareCounter('scalebus_process_busy_ms_total', 'Time in which the event loop did not wait'),
+  busy: declareCounter('scalebus_process_busy_ms_total', 'Time that the event loop was busy'),
   memory: declareGauge('scalebus_process_memory_bytes', 'Resident memory'),
   heap: declareGauge('scalebus_process_heap_bytes', 'The used part of the JavaScript heap'),
-  heapLimit: declareGauge('scalebus_process_heap_limit_bytes', 'The size of the heap at which the process ends'),
-  /** The answer of `/metrics` has at most 1 MB. The largest metrics lose their newest series. */
-  leftOut: declareGauge('scalebus_metrics_left_out', 'Series that did not fit into this answer'),
+  heapLimit: declareGauge('scalebus_process_heap_limit_bytes', 'Heap size limit of the process'),
+  /** The `/metrics` response is limited to 1 MB. The largest metrics lose their newest series. */
+  leftOut: declareGauge('scalebus_metrics_left_out', 'Series that did not fit into this response'),
 };

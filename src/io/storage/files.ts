@@ -1,6 +1,6 @@
 /**
- * The files of one data folder. The log does all its input and output through it, so that a simulation can tear writes, lose what
- * was not synced, report false success and fill the disk. Paths are relative to the folder, with `/` between names.
+ * The files of one data directory. The log does all its input and output through it, so that a simulation can tear writes, lose what
+ * was not synced, report false success and fill the disk. Paths are relative to the directory, with `/` between names.
  *
  * Every method rejects with a `ClusterError`: `not-found`, `disk-full` (no space, or a quota), `disk-failed` (anything else that the
  * file system reports; the cause names it).
@@ -15,11 +15,11 @@ export interface Files {
   list(folder: string): Promise<readonly FileEntry[]>;
   /** Opens a file. `create` makes a new one that can be written; it rejects when the file exists. */
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile>;
-  /** Makes a folder and those around it; an existing one is no error. */
+  /** Makes a folder and those around it; an existing one is not an error. */
   makeFolder(path: string): Promise<void>;
   /** Replaces `to`, if it exists, in one step. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or an empty folder. What does not exist is no error. */
+  /** Removes a file, or an empty folder. What does not exist is not an error. */
   remove(path: string): Promise<void>;
   /** After it, names that were created, renamed or removed in this folder survive a power failure. Syncing a file does not do that. */
   syncFolder(path: string): Promise<void>;

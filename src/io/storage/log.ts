@@ -1,5 +1,5 @@
 /**
- * Logs: rows of records that survive the process and, if wanted, a power failure. Every log of a node lies in its data folder.
+ * Logs: rows of records that survive the process and, if wanted, a power failure. Every log of a node lies in its data directory.
  *
  * A record is known by (log id, life, sequence). Sequences grow by one from 1. Each opening of a log, and each cut of its end, begins a
  * new life: a number that was lost with unsynced data and given again is never mistaken for a repetition.
@@ -46,7 +46,7 @@ export interface LogOptions {
   /** What may be deleted from the front. @defaultValue nothing is deleted by itself */
   readonly retention?: LogRetention;
   /**
-   * What to do with damage. `skip`: readers get a gap and go on. `cut`: the same, but damage behind which nothing was acknowledged ends the
+   * What to do with damage. `skip`: readers get a gap and continue. `cut`: the same, but damage behind which nothing was acknowledged ends the
    * log, for records that build on each other. `refuse`: like `cut`, and `open` reads everything and rejects with `damaged` when
    * acknowledged records are missing. @defaultValue 'skip'
    */
@@ -132,7 +132,7 @@ export interface Log {
   /**
    * Resolves when everything appended so far is stored: as safe as the log's durability says, or as `durability` asks. All callers of one
    * turn share one promise. Rejects with `disk-failed` or `disk-full` when it cannot be stored; it may be there after all.
-   * With the timing `tick`, the caller only wants to know the result, and records go on waiting.
+   * With the timing `tick`, the caller only wants to know the result, and records continue waiting.
    */
   stored(durability?: Durability, timing?: WriteTiming): Promise<void>;
   /** Resolves when `append` has space again after `overloaded`; at once when it has. */
@@ -154,13 +154,13 @@ export interface Log {
   findFileStart?(sequence: number): number | undefined;
   /**
    * Optional. Deletes single records for which `isNeeded` returns false, and frees their space. Takes one file, or a few small ones, from `from` on, in short
-   * steps, and resolves with where to go on; with `undefined` when the rest is still being written, held or not synced. Readers do not see these records any
+   * steps, and resolves with where to continue; with `undefined` when the rest is still being written, held or not synced. Readers do not see these records any
    * more, and get no gap for them. One call at a time.
    */
   clean?(from: number, isNeeded: (topic: string, sequence: number) => boolean): Promise<CleanedRecords | undefined>;
   /**
    * Takes back the records from `from` on and begins a new life: for logs that follow a leader. Beyond `next`, it deletes all records, and the
-   * next one gets the sequence `from`: for copies that go on after a snapshot. Resolves when that survives a power failure.
+   * next one gets the sequence `from`: for copies that continue after a snapshot. Resolves when that survives a power failure.
    * MUST NOT be called while `stored()` is pending.
    */
   cutEnd(from: number): Promise<void>;

@@ -4,7 +4,7 @@ import type { Latency } from '../metrics/latency.js';
 
 /** The metrics of the data folder. */
 const storageMetrics = {
-  freeBytes: declareGauge('scalebus_disk_free_bytes', 'Free space of the disk that holds the data folder'),
+  freeBytes: declareGauge('scalebus_disk_free_bytes', 'Free space of the disk that holds the data directory'),
   writtenBytes: declareCounter('scalebus_log_written_bytes_total', 'Bytes written to logs'),
   syncs: declareCounter('scalebus_log_syncs_total', 'Syncs of log files'),
   /** The wait for the syncs of other logs does not count. */

@@ -3,13 +3,13 @@ import { boolean, converted, fields, pem, secret, text } from '../../config/kind
 
 /** What both sides may have. A file is read again when it changes, and new connections then use it. */
 export const certificateFields = fields({
-  /** The certificate of this side with its chain: a PEM text, or the path of its file. */
+  /** The certificate and its chain, as a PEM string or a file path. */
   cert: pem(),
-  /** The private key of `cert`: a PEM text, or the path of its file. */
+  /** The private key of `cert`, as a PEM string or a file path. */
   key: pem({ secret: true }),
-  /** The authorities that the certificate of the other side must come from. A side that connects trusts those of Node.js without it. */
+  /** The CA certificates used to verify the peer. Without it, a client trusts the CAs built into Node.js. */
   ca: pem(),
-  /** The list of revoked certificates. */
+  /** The certificate revocation list. */
   crl: pem(),
   /** The passphrase of an encrypted `key`. */
   passphrase: secret(),
@@ -18,20 +18,20 @@ export const certificateFields = fields({
 /** TLS of the side that connects. `{}` turns TLS on and trusts the authorities of Node.js. */
 export const clientTls = fields({
   ...certificateFields.shape,
-  /** The name that the certificate of the server must have. @defaultValue the host */
+  /** The host name to verify in the server's certificate. @defaultValue the host */
   servername: text(),
-  /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+  /** `false` disables certificate verification, so anyone can impersonate the server. @defaultValue true */
   verify: boolean(),
 });
 
 /** The fields of `serverTls`. */
 export const serverTlsFields = fields({
   ...certificateFields.shape,
-  /** The certificate of this side with its chain: a PEM text, or the path of its file. */
+  /** The certificate and its chain, as a PEM string or a file path. */
   cert: pem({ required: true }),
-  /** The private key of `cert`: a PEM text, or the path of its file. */
+  /** The private key of `cert`, as a PEM string or a file path. */
   key: pem({ secret: true, required: true }),
-  /** Refuses clients without a certificate of `ca`. @defaultValue true, if there is a `ca` */
+  /** Requires a client certificate issued by `ca`. @defaultValue true, if there is a `ca` */
   mutual: boolean(),
 });
 

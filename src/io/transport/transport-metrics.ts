@@ -10,7 +10,7 @@ export const transportMetrics = {
   /** See [Clients that do not read](limits.md#clients-that-do-not-read). */
   slowClientsClosed: declareCounter(
     'scalebus_slow_clients_closed_total',
-    'Clients that were closed because too many bytes waited for all',
+    'Clients disconnected because the total of all send buffers was too large',
   ),
   /** The operating system failed to pass them on, or they would have taken the last open files. */
   acceptFailed: declareCounter('scalebus_accept_failed_total', 'Connections that could not be accepted'),

@@ -37,11 +37,11 @@ const guestFields = fields({
   label: anyText(),
   /** The key of the cluster. Needed when its nodes have one. */
   key: nodeFields.shape.key,
-  /** Further keys that the node may use, while the key of the cluster changes. */
+  /** Additional keys that the node may use during a key rotation. */
   acceptedKeys: nodeFields.shape.acceptedKeys,
-  /** For nodes with `tls`: PEM texts or paths. The certificate may have any name. @defaultValue no TLS */
+  /** For nodes with `tls`: PEM strings or paths. The certificate may have any name. @defaultValue no TLS */
   tls: nodeFields.shape.tls,
-  /** Time for one address to answer. 500ms to 10s is sensible. */
+  /** Connection timeout for each address. 500ms to 10s is sensible. */
   timeoutMs: duration({ usual: '2s', most: waitMaxMs, hasFractions: true }),
 });
 

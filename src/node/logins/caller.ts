@@ -13,7 +13,7 @@ export interface ConsoleUser {
   readonly name: string;
   /** May do everything. Without it and without `account`, the user sees everything and changes nothing. @defaultValue false */
   readonly mayChange?: boolean;
-  /** The user has the rights of this account of the cluster, and `mayChange` has no effect. @defaultValue none */
+  /** The user has the permissions of this account of the cluster, and `mayChange` has no effect. @defaultValue none */
   readonly account?: string;
 }
 

@@ -78,14 +78,14 @@ export const linkTlsFields = fields({
     }),
     checkPem,
   ),
-  /** Certificates of the authorities that the certificates of other nodes must come from. */
+  /** The CA certificates used to verify other nodes. */
   ca: converted(
     pem({
       required: true,
       flag: '--tls-ca <FILE>',
       variable: 'SCALEBUS_TLS_CA',
       key: 'tlsCa',
-      about: 'authorities of the certificates of all nodes and operators',
+      about: 'CA certificates for verifying nodes and operators',
     }),
     checkPem,
   ),
@@ -93,15 +93,16 @@ export const linkTlsFields = fields({
   mutual: boolean({ usual: true }),
   /** The passphrase of an encrypted `key`. */
   passphrase: secret({ variable: 'SCALEBUS_TLS_PASSPHRASE' }),
-  /** The list of revoked certificates. */
-  crl: pem({ flag: '--tls-crl <FILE>', variable: 'SCALEBUS_TLS_CRL', about: 'list of revoked certificates' }),
+  /** The certificate revocation list. */
+  crl: pem({ flag: '--tls-crl <FILE>', variable: 'SCALEBUS_TLS_CRL', about: 'certificate revocation list' }),
 });
 
 /** Who a node is, and how it reaches the others. */
 export const memberFields = fields({
   /**
-   * The name of the node: 1 to 63 letters, digits, `.`, `_` or `-`. It must be unique in the cluster. A data folder remembers it for the next
-   * start. Without a name and a folder, a node is a new member after each restart. @defaultValue the name in the data folder, or `node-` and a random text
+   * The name of the node: 1 to 63 letters, digits, `.`, `_` or `-`. It must be unique in the cluster. A data directory
+   * remembers it for the next start. Without a name and a data directory, a node is a new member after each restart.
+   * @defaultValue the name in the data directory, or `node-` and a random suffix
    */
   name: having(nodeName, { flag: '--name <NAME>', variable: 'SCALEBUS_NAME', about: 'unique name of the node' }),
   /**
@@ -132,8 +133,9 @@ export const memberFields = fields({
     },
   ),
   /**
-   * Nodes to join: `host:port`, `[ipv6]:port`, `dns:name:port`, `srv:name`, `env:NAME` or `file:path`. One that answers is enough; give two or
-   * three. The node keeps asking them at a low rate, which also joins two halves of a cluster again after a network failure.
+   * Nodes to join: `host:port`, `[ipv6]:port`, `dns:name:port`, `srv:name`, `env:NAME` or `file:path`. One reachable
+   * seed is enough, but list two or three. The node keeps contacting them at a low rate, which also reunites the
+   * cluster after a network partition.
    * @defaultValue ports 7700 to 7715 of this machine with `local()`, otherwise none
    */
   seeds: list(seed, {
@@ -143,8 +145,9 @@ export const memberFields = fields({
     about: 'address of a node to join',
   }),
   /**
-   * All nodes of the cluster as `{ name, address }`, in place of gossip and `seeds`. For clusters that never change and networks without UDP.
-   * Every node needs the same list, so a change means a restart of every node. At most 1000. @defaultValue gossip finds the nodes
+   * All nodes of the cluster as `{ name, address }`, instead of gossip and `seeds`. For clusters that never change and
+   * networks without UDP. Every node needs the same list, so a change means a restart of every node. At most 1000.
+   * @defaultValue gossip finds the nodes
    */
   nodes: converted(
     list(staticNode, { most: 1000, expected: 'a list of { name, address } with at most 1000 nodes' }),
@@ -172,15 +175,16 @@ export const memberFields = fields({
     },
   ),
   /**
-   * The secret of the cluster: 32 bytes, or a text of at least 16 characters. All nodes need the same one. It encrypts gossip and proves that
-   * a node belongs to the cluster, and it is never sent. @defaultValue none: the node listens on loopback only
+   * The secret of the cluster: 32 bytes, or a string of at least 16 characters. All nodes need the same one. It
+   * encrypts gossip and proves that a node belongs to the cluster, and it is never sent.
+   * @defaultValue none: the node listens on loopback only
    */
   key: having(keyField, {
     flag: '--key <KEY>',
     variable: 'SCALEBUS_KEY',
     about: 'secret of the cluster; needed beyond loopback; SCALEBUS_KEY is safer',
   }),
-  /** Up to two further keys that other nodes may use, while the key of the cluster changes. */
+  /** Up to two additional keys that other nodes may use during a key rotation. */
   acceptedKeys: list(keyField, { most: 2, expected: 'a list of at most 2 keys' }),
   /**
    * Refuses nodes, edges and commands of releases in which the dialed node proves its key first. With that handshake, anybody who reaches the
@@ -190,21 +194,21 @@ export const memberFields = fields({
     usual: false,
     flag: '--refuse-old-handshake',
     variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
-    about: 'refuse earlier releases, whose handshake lets strangers guess the key',
+    about: 'refuse earlier releases, whose handshake lets unauthenticated peers guess the key',
   }),
   /** Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed networks only. */
   insecure: boolean({
     usual: false,
     flag: '--insecure',
     variable: 'SCALEBUS_INSECURE',
-    about: 'listen beyond loopback without a key, and let in every device',
+    about: 'listen beyond loopback without a key, and accept every device',
   }),
-  /** Certificates for TLS 1.3 on the links: PEM texts, or paths of files that are read again when they change. @defaultValue links without TLS */
+  /** Certificates for TLS 1.3 on the links: PEM strings, or paths of files that are reloaded when they change. @defaultValue links without TLS */
   tls: linkTlsFields,
   /**
-   * Decides about RSocket clients that are not scalebus nodes. It gets the `metadata`, `data`, `dataMime`, `metadataMime`, `remote` and
-   * `certificate` of their SETUP, and returns `{ account }`, or `undefined` to refuse. A client for which it returns only a name may call every service,
-   * also the built-in ones.
+   * Authenticates RSocket clients that are not scalebus nodes. It receives the `metadata`, `data`, `dataMime`,
+   * `metadataMime`, `remote` and `certificate` of their SETUP, and returns `{ account }`, or `undefined` to refuse. A
+   * client for which it returns only a name may call every service, including the built-in ones.
    * @defaultValue all of them are refused
    */
   authenticate: callback<RsocketAuthenticator | RsocketAccountAuthenticator>(),
@@ -215,13 +219,13 @@ export const memberFields = fields({
   rsocketForwarding: boolean(),
   /** The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower and refuses values above 16 MiB. */
   engine: choice(['scalebus', 'rsocket-js'], { usual: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
-  /** Short texts that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */
+  /** Short strings that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */
   tags: tagsField,
 });
 
 /** How a node works in its process. */
 export const processFields = fields({
-  /** Up to 64 KiB for the program, which every other member fetches once. */
+  /** Up to 64 KiB of application data, which every other member fetches once. */
   metadata: converted(bytes(), (metadata) => {
     if (metadata.length <= memberMetadataBytesMax) return metadata;
     throw new Error(`give at most ${memberMetadataBytesMax} bytes, not ${metadata.length}`);
@@ -238,8 +242,9 @@ export const processFields = fields({
   /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
   /**
-   * Time without an item after which `stop()` ends a streaming call that has no deadline. Give the value of `drain` if an export may pause
-   * for longer. @defaultValue `3s`, at most half of `drain`
+   * Time without an item after which `stop()` ends a streaming call that has no deadline. Set it to the value of
+   * `drain` if an export may pause for longer.
+   * @defaultValue `3s`, at most half of `drain`
    */
   drainIdleMs: duration({ least: 0, most: '10m' }),
   /**
@@ -248,8 +253,9 @@ export const processFields = fields({
    */
   stopOrder: choice(['handlers-first', 'modules-first']),
   /**
-   * Refuses and then closes the connections of the largest logins while the measured heap grows above 85 % of its limit. Give `false` if your
-   * program fills the heap so far by itself. Quotas and the estimates of the heap guard still apply.
+   * Refuses and then closes the connections of the largest logins while the measured heap grows above 85 % of its
+   * limit. Set it to `false` if your own code uses that much of the heap. Quotas and the estimates of the heap guard
+   * still apply.
    */
   closeNearHeapLimit: boolean({ usual: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
@@ -257,39 +263,43 @@ export const processFields = fields({
   /** For tests: converts instances of classes and refuses values as if they were sent to another node, even in calls, events and requests inside this node. */
   checkValues: boolean({ usual: false }),
   /**
-   * Lets `meta`, deadline, cancellation and trace pass from each handler to what it sends; see `node.context`. On Node 20 this makes every promise
-   * of the process a little slower.
+   * Propagates `meta`, deadline, cancellation and trace from each handler to what it sends; see `node.context`. On Node
+   * 20 this makes every promise of the process a little slower.
    */
   context: boolean({ usual: false }),
-  /** Functions that run around each handler of the program, of every kind; the first is the outermost. They switch `context` on. */
+  /**
+   * Functions that run around each handler of the program, of every kind; the first is the outermost. Setting this
+   * enables `context`.
+   */
   middleware: list(callback<Middleware>(), { usual: [], expected: 'a list of functions' }),
   /** How calls behave: deadlines, selection, retries, interceptors, limits. */
   rpc: rpcFields,
   /** How the event bus behaves: hooks, checks of values, limits for each peer. */
   bus: busFields,
   /**
-   * `false` generates no code at run time, which makes encoding several times slower. A process that forbids code from strings needs no option:
-   * it is noticed.
+   * `false` disables code generation at run time, which makes encoding several times slower. A process that forbids
+   * generating code from strings is detected automatically.
    */
   codeGeneration: boolean({ usual: true }),
   /** Compiles an encoder for each common shape of event. `false` saves memory, costs speed and helps to find a fault. */
   compiledShapes: boolean({ usual: true }),
   /**
-   * Gets everything that the node reports: `new JsonLogger()`, a logger of pino, winston or NestJS, or any object with `error`, `warn`,
-   * `info` and `debug`. `false` discards it.
-   * @defaultValue prints faults that a person must know on standard error, a few lines of one kind a minute
+   * Receives the node's log output: `new JsonLogger()`, a pino, winston or NestJS logger, or any object with `error`,
+   * `warn`, `info` and `debug`. `false` discards it.
+   * @defaultValue prints problems that need attention to standard error, limited to a few lines of each kind per minute
    */
   logger: loggerField,
   /**
-   * The lowest level that the node prints on standard error. `scalebus log level` changes it while the node runs. A logger of your program has its
-   * own level. @defaultValue `warn`
+   * The lowest level that the node prints on standard error. `scalebus log level` changes it while the node runs. A
+   * custom logger has its own level.
+   * @defaultValue `warn`
    */
   logLevel: choice(logLevels, {
     flag: '--log-level <LEVEL>',
     variable: 'SCALEBUS_LOG_LEVEL',
     about: 'error, warn, info or debug; default warn',
   }),
-  /** The form of the lines that the node prints. A logger of your program has its own form. @defaultValue `text` */
+  /** The format of the node's log lines. A custom logger has its own format. @defaultValue `text` */
   logFormat: choice(['text', 'json'], {
     flag: '--log-format <FORMAT>',
     variable: 'SCALEBUS_LOG_FORMAT',
@@ -297,7 +307,7 @@ export const processFields = fields({
   }),
   /** Where spans and log lines go. */
   telemetry: telemetryFields,
-  /** Gets all counters. `ProcessMetrics` keeps them in memory. @defaultValue the node keeps them, see `node.metricsText()` */
+  /** Receives all metrics. `ProcessMetrics` keeps them in memory. @defaultValue the node keeps them, see `node.metricsText()` */
   metrics: withMethods<Metrics>('metrics: counter, gauge and histogram', ['counter', 'gauge', 'histogram']),
 });
 

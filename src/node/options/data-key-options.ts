@@ -12,17 +12,21 @@ const earlierMax = 8;
 /** The options for the encryption of stored secrets. */
 export const dataKeyFields = fields({
   /**
-   * Encrypts the secrets in data folders, the registry and backups: at least 32 random characters, the same on all nodes. Keep a copy, because
-   * no backup can be restored without it. @defaultValue none: secrets are stored as plain text, and the node warns
+   * Encrypts the secrets in data directories, the registry and backups: at least 32 random characters, the same on all
+   * nodes. Keep a copy, because no backup can be restored without it.
+   * @defaultValue none: secrets are stored as plain text, and the node warns
    */
   dataKey: secret({ least: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
-  /** Up to eight keys that only decrypt, while the data key changes or for an old backup. */
+  /** Up to eight keys used only for decryption, during a data key rotation or to read an old backup. */
   earlierDataKeys: list(secret({ least: lengthMin }), {
     most: earlierMax,
     expected: 'a list of at most 8 keys',
     variable: 'SCALEBUS_EARLIER_DATA_KEYS',
   }),
-  /** A file outside the data folder, in place of `dataKey` and `earlierDataKeys`: the data key in its first line, and an earlier key in each further one. */
+  /**
+   * A file outside the data directory, instead of `dataKey` and `earlierDataKeys`: the data key in its first line, and
+   * an earlier key in each further one.
+   */
   dataKeyFile: path({
     expected: 'the path of a file',
     flag: '--data-key-file <FILE>',

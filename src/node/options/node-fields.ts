@@ -13,26 +13,30 @@ import { resourceFields } from './resource-options.js';
 export const nodeFields = fields({
   ...memberFields.shape,
   /**
-   * The folder for what must survive a restart: streams, sessions, state of rules. It is created if needed, and must be on a local disk. One node
-   * at a time can use it; a second one gets `in-use`. @defaultValue none: everything is lost when the process ends
+   * The data directory, which holds everything that must survive a restart: streams, sessions, state of rules. It is
+   * created if needed, and must be on a local disk. One node at a time can use it; a second one gets `in-use`.
+   * @defaultValue none: everything is lost when the process ends
    */
   data: path({
     expected: 'the path of a folder',
     flag: '--data <DIR>',
     variable: 'SCALEBUS_DATA',
-    about: 'folder for what must survive a restart',
+    about: 'data directory, for everything that must survive a restart',
   }),
   ...dataKeyFields.shape,
   /**
-   * Your own storage in place of `data`. It must pass `checkLogs` and `checkStateStore` of `scalebus/testing`. The program closes it after
-   * `stop()`. @defaultValue files in the folder `data`
+   * Your own storage instead of `data`. It must pass `checkLogs` and `checkStateStore` of `scalebus/testing`. The
+   * program closes it after `stop()`.
+   * @defaultValue files in the data directory
    */
   storage: code<NodeStorage>('an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
   /**
-   * Keeps everything on this many nodes, unless it is defined with its own value: streams, queues of bridges, objects, shared data, MQTT sessions,
-   * retained messages, devices and the state of rules. What cannot merge without loss is then strict, and a report is acknowledged only when it
-   * is stored. Needs `data` and a registry, and the same value on all nodes that have a folder. `1` is for a single node: a report is acknowledged
-   * when it is synced on its disk, and nothing becomes strict. @defaultValue the default of each feature
+   * The number of replicas for all data that does not set its own: streams, queues of bridges, objects, shared data,
+   * MQTT sessions, retained messages, devices and the state of rules. Data that cannot merge without loss is then
+   * strict, and a report is acknowledged only when it is stored. Needs `data` and a registry, and the same value on all
+   * nodes that have a data directory. `1` is for a single node: a report is acknowledged when it is synced on its disk,
+   * and nothing becomes strict.
+   * @defaultValue the default of each feature
    */
   copies: choice([1, 2, 3], {
     expected: '1, 2 or 3',
@@ -47,11 +51,12 @@ export const nodeFields = fields({
    */
   lingerMaxMs: duration({ usual: '200ms', least: 0, most: '1s' }),
   /**
-   * Records the readings, events, commands, connects and alarms of all devices, for `node.history`. A time says how long they are kept. Needs
-   * `data`, and the same value on all nodes that have a folder. @defaultValue only what resources of the kind `history` record
+   * Records the readings, events, commands, connects and alarms of all devices, for `node.history`. A duration sets how
+   * long they are kept. Needs `data`, and the same value on all nodes that have a data directory.
+   * @defaultValue only what resources of the kind `history` record
    */
   history: historyField,
-  /** The port at which devices fetch files, and the quota of files. @defaultValue no port */
+  /** The port from which devices download files, and the file storage quota. @defaultValue no port */
   files: filesFields,
   ...accessFields.shape,
   /**
@@ -64,15 +69,20 @@ export const nodeFields = fields({
     about: 'let RSocket clients log in with the password or a token of an account',
   }),
   /**
-   * Keeps a restored copy from acting on the systems of its original. Bridges and receivers keep their messages, the HTTP requests and mails of
-   * rules fail, and the brokers and listeners among the resources do not start. Give it to all nodes. @defaultValue false
+   * Keeps a restored copy from acting on the systems of its original. Bridges and receivers keep their messages, the
+   * HTTP requests and mails of rules fail, and the brokers and listeners among the resources do not start. Set it on
+   * all nodes.
+   * @defaultValue false
    */
   isolated: boolean({
     flag: '--isolated',
     variable: 'SCALEBUS_ISOLATED',
-    about: 'for a restored copy: turn off bridges, receivers, applied listeners, and the requests of rules',
+    about: 'for a restored copy: disable bridges, receivers, applied listeners, and the requests of rules',
   }),
-  /** Makes this node an edge: it dials a hub, and keeps what the hub has not stored yet. Needs `data`. @defaultValue no hub */
+  /**
+   * Makes this node an edge: it connects to a hub, and buffers what the hub has not stored yet. Needs `data`.
+   * @defaultValue no hub
+   */
   edge: edgeFields,
   /**
    * Where locks and configuration are kept. `true` makes this node the only voter, for development. `{ voters }` names 1, 3 or 5 voters. A
@@ -82,8 +92,8 @@ export const nodeFields = fields({
   /** What applied documents may use on this node. */
   resources: resourceFields,
   /**
-   * Bytes of records that this node sends in a second while keys move to other nodes. A quarter of the network's rate is sensible. Records that a
-   * call waits for are not held back.
+   * Maximum bandwidth for moving keys to other nodes, in bytes per second. A quarter of the network's bandwidth is a
+   * good value. Records that a call is waiting for are not throttled.
    */
   transferBytesPerSecond: size({ usual: 32_000_000, least: 1000, most: 1e11 }),
   ...processFields.shape,

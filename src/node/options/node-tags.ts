@@ -13,7 +13,7 @@ export const tagsField = converted(
     expected: "an object of texts, such as { zone: 'a' }",
     flag: '--tag <NAME=VALUE>',
     variable: 'SCALEBUS_TAGS',
-    about: 'text that other nodes see and can select by',
+    about: 'tag that other nodes see and can select by',
   }),
   (tags) => {
     const entries = Object.entries(tags);

@@ -4,13 +4,13 @@ import { boolean, fields } from '../../config/kinds.js';
 /** The option `telemetry` of a node. */
 export const telemetryFields = fields(
   {
-    /** Gives the spans of events, devices, rules, bridges and streams to the OpenTelemetry SDK of the process. */
+    /** Passes the spans of events, devices, rules, bridges and streams to the OpenTelemetry SDK of the process. */
     sdk: boolean({
       usual: false,
       flag: '--trace',
       variable: 'SCALEBUS_TRACE',
       key: 'trace',
-      about: 'give spans to the OpenTelemetry SDK of this process',
+      about: 'pass spans to the OpenTelemetry SDK of this process',
     }),
     /** Publishes on `/trace/**` and `/logging/**` while somebody subscribes there. */
     follow: boolean({ usual: true }),

@@ -11,9 +11,9 @@ export const placementMetrics = {
     'Owned slots that began without the records of their last owner',
   ),
   /**
-   * Slots: `taken-over`, `handed-over`, `handover-failed`, `lost`, `partial`, `copy-silent`, and `no-holder` (no node here has the records of a
-   * strict slot). `merged-records`: both sides changed them. `dropped-changes`: a merge gave up one side of a record. `overflowed`: too many messages
-   * waited for a node.
+   * Slots: `taken-over`, `handed-over`, `handover-failed`, `lost`, `partial`, `copy-silent`, and `no-holder` (no node
+   * here has the records of a strict slot). `merged-records`: both sides changed them. `dropped-changes`: a merge
+   * discarded one side of a record. `overflowed`: too many messages waited for a node.
    */
   events: declareCounter<'event'>(
     'scalebus_placement_events_total',

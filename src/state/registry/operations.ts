@@ -42,7 +42,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give the changes of a key and of the keys below it',
+    summary: 'stream the changes of a key and of the keys below it',
     input: fields({ path: below, afterRevision: required('the revision that /api/registry has given', whole) }),
     http: 'GET /api/registry/live',
     events: itemEvents,
@@ -71,7 +71,7 @@ export const operations = [
   }),
   defineOperation({
     right: change.right,
-    summary: 'take a place in the queue of a lock; it ends unless it is renewed within the time of its session',
+    summary: 'join the queue of a lock; the place expires unless it is renewed within the session timeout',
     input: fields({
       name: required('the lock'),
       sessionMs: optional(
@@ -88,7 +88,7 @@ export const operations = [
   }),
   defineOperation({
     right: change.right,
-    summary: 'renew a place in the queue of a lock; the answer has a token if it holds the lock',
+    summary: 'renew a place in the queue of a lock; the response has a token if it holds the lock',
     input: ticket,
     http: 'POST /api/registry/lock/renew',
     audit: false,
@@ -96,7 +96,7 @@ export const operations = [
   }),
   defineOperation({
     right: change.right,
-    summary: 'give up a lock, or a place in its queue',
+    summary: 'release a lock, or a place in its queue',
     input: ticket,
     http: 'POST /api/registry/unlock',
     audit: ['name'],
@@ -105,7 +105,7 @@ export const operations = [
   defineOperation({
     right: requireExport,
     summary:
-      'give all keys, also those of resources and tokens; it needs the right to manage registry, resources and cluster',
+      'get all keys, including those of resources and tokens; it needs permission to manage registry, resources and cluster',
     http: 'POST /api/registry/export',
     answer: (_input, { api }) => api(registry).list('/'),
     commands: ['registry copy'],

@@ -46,11 +46,14 @@ export const registryFields = fields(
       usual: [],
       expected: "a list of texts, such as ['10.0.0.1:7700'], or self",
     }),
-    /** Another store in place of the voters. @defaultValue the embedded registry */
+    /** Another store instead of the voters. @defaultValue the embedded registry */
     backend: provider,
-    /** The time after which the locks and ephemeral keys of a silent node go. 5s to 30s is sensible; below that, an election can cost the locks. */
+    /**
+     * The session timeout, after which an unresponsive node loses its locks and ephemeral keys. Use 5s to 30s; with
+     * less, locks can be lost during an election.
+     */
     sessionMs: duration({ usual: '10s', least: 500, most: '10m' }),
-    /** The time between two renewals of the session, at most a third of `session`. @defaultValue a fifth of `session` */
+    /** The interval between renewals of the session, at most a third of `session`. @defaultValue a fifth of `session` */
     heartbeatMs: duration({ least: 10 }),
     /** The deadline of one call. */
     timeoutMs: duration({ usual: '5s', least: 100, most: '10m' }),
@@ -60,7 +63,7 @@ export const registryFields = fields(
     onUnreachable: choice(['continue', 'wait', 'fail'], { usual: 'continue' }),
     /** Lists this node in the directory as an instance of this service, with its tags as facts. @defaultValue it is not listed */
     register: text({ expected: "the name of a service, such as 'worker'" }),
-    /** Lets the only voter start with the readable part of damaged data. Confirmed writes may be gone. */
+    /** Lets the only voter start with the readable part of damaged data. Confirmed writes may be lost. */
     acceptDamage: boolean({ usual: false }),
     ...storeFields.shape,
   },

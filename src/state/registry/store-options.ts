@@ -12,12 +12,12 @@ const orEmpty = (given: unknown): unknown => given ?? '';
 const login = {
   /** The user name at the server. */
   username: text({ least: 0, prepare: orEmpty }),
-  /** The password of `username`. A number counts as its digits. */
+  /** The password of `username`. A number is converted to a string. */
   password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], {
     expected: 'a text',
     prepare: orEmpty,
   }),
-  /** Certificates for TLS. @defaultValue as the address says */
+  /** TLS options. @defaultValue determined by the URL */
   tls: having(clientTls, { prepare: withPemTexts }),
 };
 
@@ -35,7 +35,10 @@ function withPemTexts(tls: unknown): unknown {
 }
 
 const etcdFields = fields({
-  /** `host:port` of each server, as a list or with commas. A path at the end, as in `a:2181,b:2181/apps`, comes before the namespace. */
+  /**
+   * `host:port` of each server, as an array or a comma-separated string. A path at the end, as in `a:2181,b:2181/apps`,
+   * comes before the namespace.
+   */
   servers: either([text(), list(text())], { required: true, expected: 'host:port of each server' }),
   /** All keys are stored below this path. @defaultValue `scalebus` */
   namespace: text({ pattern: /^\/?\w[\w.-]*(?:\/\w[\w.-]*)*\/?$/, expected: 'a name or a path such as apps/shop' }),
@@ -53,7 +56,7 @@ const databaseFields = fields({
   url: secret({ required: true, expected: 'a URL such as jdbc:mysql://db:3306/shop' }),
   /** The prefix of the table names. @defaultValue `scalebus` */
   namespace: text({ pattern: /^[a-z][a-z\d_]{0,39}$/, expected: 'up to 40 lower-case letters, digits and _' }),
-  /** Time between two reads of the changes of other nodes. @defaultValue 100ms */
+  /** The interval at which changes from other nodes are polled. @defaultValue 100ms */
   pollMs: duration({ most: '10s' }),
   ...login,
 });

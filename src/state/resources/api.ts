@@ -48,7 +48,7 @@ export interface ResourceChange {
   readonly action: 'created' | 'changed' | 'deleted';
   /** The resources that do not fit it, each with the reason, such as the rules that read a property which a product no longer has. The history leaves it out. */
   readonly breaks?: readonly string[];
-  /** The stored data that it gives up, such as `readings older than 1d`. The history leaves it out. */
+  /** The stored data that it discards, such as `readings older than 1d`. The history leaves it out. */
   readonly deletes?: readonly string[];
   /** With `deletes`: until then a rollback brings the data back, unless a disk runs low. Absent if it is deleted at once. */
   readonly undoUntilMs?: number;
@@ -76,7 +76,7 @@ export interface ResourceCommit {
 export interface CommitOptions {
   /** Returns the changes, and commits nothing. @defaultValue false */
   readonly dryRun?: boolean | undefined;
-  /** Deletes at once what the changed or given resources give up, or have given up during the last day. @defaultValue false */
+  /** Deletes at once what the changed or given resources discard, or have discarded during the last day. @defaultValue false */
   readonly purge?: boolean | undefined;
 }
 
@@ -116,7 +116,7 @@ export interface NodeReport {
 }
 
 /**
- * Documents that change a running cluster. A source that is a text is the path of a file or folder. Mistakes reject with `invalid-options`
+ * Documents that change a running cluster. A string source is the path of a file or folder. Mistakes reject with `invalid-options`
  * before anything is written; its `details` are a list of `ResourceFault`.
  */
 export interface Resources {

@@ -114,7 +114,7 @@ export const operations = [
     cli: { usage: 'diff', flags: fields({ files }), send: readFiles, lines: differenceToLines },
   }),
   defineOperation({
-    summary: 'list the mistakes of documents with their places, for an editor',
+    summary: 'list the errors in documents with their positions, for an editor',
     input: documents,
     tenants: 'by-view',
     http: 'POST /api/resources/check',

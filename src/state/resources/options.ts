@@ -6,7 +6,10 @@ export const accountResource = fields({
   ...accountFields.shape,
   /** The key of the account, with at least 16 characters. An edge needs it, and it also works as a password. */
   key: secret({ least: 16 }),
-  /** For the console and MQTT, in place of the key or beside it: at least 8 characters. Only its scrypt hash is stored. */
+  /**
+   * The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters. Only its
+   * scrypt hash is stored.
+   */
   password: accountFields.shape.password,
   /** The account can do nothing until its owner has replaced the password. That sets this field to `false`. @defaultValue false */
   mustChangePassword: boolean(),

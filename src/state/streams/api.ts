@@ -15,13 +15,13 @@ import type { Duration } from '../../config/units.js';
 export type { ConsumerOptions, StreamSettings } from './options.js';
 
 /**
- * Streams record events, so that programs can read the past and then go on with what comes. All nodes that define the same name share one
+ * Streams record events, so that programs can read past events and then follow new ones. All nodes that define the same name share one
  * stream. One node, the stream's leader, keeps the records; any node may append, read and consume.
  */
 export interface Streams {
   /**
    * Defines a stream, or joins the one that has this name. Resolves when its leader is known. A stream that exists takes what makes it keep more, such as a longer
-   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is away;
+   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is down;
    * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no capacity for a new stream.
    * Other `partitions` or `keyLevels` than the stream has are `invalid-options`. New partitions are `incompatible` while a member has an earlier release.
    */
@@ -45,7 +45,7 @@ export interface Streams {
   list(): Promise<readonly StreamInfo[]>;
   /**
    * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a restart, and is published at once if
-   * its time has passed by then. Rejects with `unavailable` on a node without a data folder, and with `disk-full` when there is no free space.
+   * its time has passed by then. Rejects with `unavailable` on a node without a data directory, and with `disk-full` when there is no free space.
    */
   publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
   /** Deletes a stream with its records and its consumers, on its leader. Programs that still use it get `not-found`. */
@@ -54,7 +54,7 @@ export interface Streams {
 
 /** Options of `publishAt`. */
 export interface LaterOptions {
-  /** Names with texts that travel beside the value. */
+  /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -90,7 +90,7 @@ export interface AppendOptions {
    * have no record.
    */
   readonly expect?: number;
-  /** Names with texts that travel beside the value. */
+  /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Events with the same key are consumed in order, and share a partition. In a stream with partitions it excludes `expect`. @defaultValue the topic */
   readonly key?: string;
@@ -104,7 +104,7 @@ export interface AppendReceipt {
   readonly repeated: boolean;
   /** In a stream with partitions: the one that has the record. `sequence` counts there. */
   readonly partition?: number;
-  /** For a replicated stream: the nodes that have the record. 1 if the leader sees no other node with a data folder. */
+  /** For a replicated stream: the nodes that have the record. 1 if the leader sees no other node with a data directory. */
   readonly copies?: number;
 }
 
@@ -112,7 +112,7 @@ export interface AppendReceipt {
 export interface ReadOptions {
   /** Where reading begins. @defaultValue 'start' */
   readonly from?: StreamStart;
-  /** In place of `from`: goes on behind this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
+  /** Instead of `from`: resumes after this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
   readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;
   /** Only this partition, from 0. A stream with partitions needs it for `after` and for a sequence in `from`. @defaultValue all */
   readonly partition?: number;
@@ -146,8 +146,8 @@ export interface StreamGap {
   readonly from: number;
   readonly to: number;
   /**
-   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the leader was away, or too slow, while events
-   * were published. `merged`: the reader goes on where it has read the other half of a partition, and these sequences have other records now.
+   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the leader was down, or too slow, while events
+   * were published. `merged`: the reader continues where it has read the other half of a partition, and these sequences have other records now.
    */
   readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
   /** In a stream with partitions: the one that lacks the records. */
@@ -159,7 +159,7 @@ export interface StreamGap {
 
 /**
  * Events with backpressure from the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
- * `unavailable` when the stream's leader is away.
+ * `unavailable` when the stream's leader is down.
  */
 export interface StreamReading extends AsyncIterable<StreamEvent> {
   toObservable(): Observable<StreamEvent>;
@@ -190,7 +190,7 @@ export interface HandleOptions {
   readonly concurrencyMax?: number;
   /**
    * Called once if the handler gets no more events: the stream or the consumer was removed (`not-found`), or a
-   * record cannot be decoded (`invalid-value`). After an error that can pass, the consumer goes on by itself.
+   * record cannot be decoded (`invalid-value`). After a transient error, the consumer resumes automatically.
    */
   readonly onError?: (error: ClusterError) => unknown;
 }
@@ -218,7 +218,7 @@ export interface Delivery extends StreamEvent {
 /** The state of a stream. */
 export interface StreamInfo {
   readonly name: string;
-  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the leader is away. */
+  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the leader is down. */
   readonly id?: string;
   /** The leader: the node that takes the new records. */
   readonly home: string;
@@ -228,7 +228,7 @@ export interface StreamInfo {
   readonly copyNodes?: readonly string[];
   readonly available: boolean;
   readonly definition: StreamDefinition;
-  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the leader is away. */
+  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the leader is down. */
   readonly first?: number;
   readonly next?: number;
   readonly bytes?: number;

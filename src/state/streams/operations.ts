@@ -100,7 +100,7 @@ export const operations = [
     commands: ['consumer ls', 'consumer info'],
   }),
   defineOperation({
-    summary: 'give recorded events and gaps',
+    summary: 'get recorded events and gaps',
     input: fields({
       stream,
       from: optional(
@@ -135,13 +135,13 @@ export const operations = [
   }),
   defineCommand({
     usage: 'stream read <stream>',
-    summary: 'print the events of a stream, and then what comes',
+    summary: 'print the events of a stream, and then follow new ones',
     flags: fields({
       from: flag('--from <START>', starts, having(start, { usual: 'start' })),
       topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
       partition: flag('--partition <N>', 'only this partition, from 0', whole),
       countMax: flag('--count <N>', 'stop after N events', aboveZero),
-      untilNow: flag('--until-now', 'stop after the last event that is there', boolean()),
+      untilNow: flag('--until-now', 'stop after the last stored event', boolean()),
     }),
     run: async (work, { countMax, ...query }) => {
       let count = 0;
@@ -154,7 +154,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'make a stream; defining it again with the same options changes nothing',
+    summary: 'create a stream; defining it again with the same options changes nothing',
     input: fields({
       stream,
       definition: required(
@@ -178,7 +178,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'store a value (JSON or a text)',
+    summary: 'store a value (JSON or a string)',
     input: fields({
       stream,
       value: required('any value', data()),

@@ -27,11 +27,12 @@ const patterns = list(pattern, { expected: 'a list of patterns, such as ["/devic
 
 /** A stream that another one collects. */
 export const sourceFields = fields({
-  /** The name of that stream. */
+  /** The name of the source stream. */
   stream: text({ ...streamName, required: true }),
   /**
-   * The edge that has the stream, or `*` for every edge that has one of this name. `hub`, at an edge: its hub has it, and the account of the edge
-   * may `follow` it. @defaultValue this cluster
+   * The edge that has the stream, or `*` for every edge with a stream of this name. On an edge, `hub` selects the hub's
+   * stream, for which the edge's account needs the `follow` permission.
+   * @defaultValue this cluster
    */
   edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
   /** Only events on these patterns. @defaultValue all */
@@ -42,9 +43,9 @@ export const sourceFields = fields({
 export const retentionFields = fields({
   /** Records that are older than this are deleted. */
   ageMs: duration(),
-  /** The size of all records. */
+  /** Maximum total size of the records. */
   bytes: size(),
-  /** The number of records. */
+  /** Maximum number of records. */
   events: count(),
   /** Keeps the newest records of each topic: with 1, the stream is a table of latest values. */
   eventsPerTopic: count(),
@@ -58,7 +59,7 @@ export const streamFields = fields({
   topics: patterns,
   /** Streams whose records are collected here, each once and in order. @defaultValue none */
   sources: list(sourceFields, { expected: 'a list, such as [{ stream: "readings" }]' }),
-  /** The oldest records go first. @defaultValue the stream grows until the disk is nearly full */
+  /** Retention limits. The oldest records are deleted first. @defaultValue the stream grows until the disk is nearly full */
   retention: retentionFields,
   /**
    * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
@@ -71,24 +72,28 @@ export const streamFields = fields({
    */
   sync: choice(['always', 'interval', 'never'], { usual: 'always' }),
   /**
-   * Nodes that keep the records. A receipt means that they have the record, and one of them takes over when the leader is lost. With 3, receipts go on
-   * while a lost replica is replaced. In a partition both halves may go on; their records are merged afterwards. @defaultValue what the stream has, else
-   * the option `copies` of the nodes, else 1
+   * Number of replicas. A receipt means that they have the record, and one of them takes over when the leader is lost.
+   * With 3, appends continue while a lost replica is replaced. In a network partition, both sides may continue; their
+   * records are merged afterwards.
+   * @defaultValue the existing setting, otherwise the option `copies` of the nodes, else 1
    */
   copies: choice([1, 2, 3]),
   /**
-   * The stream never has two leaders that give receipts, and a record never changes its sequence. It has two replicas or more and `sync: 'always'`. Its
-   * replicas change only where the registry has a majority. @defaultValue what the stream has, else true if `copies` comes from the nodes
+   * The stream never has two leaders that acknowledge appends, and a record never changes its sequence. It has two
+   * replicas or more and `sync: 'always'`. Its replicas change only where the registry has a majority.
+   * @defaultValue the existing setting, otherwise true if `copies` comes from the nodes
    */
   strict: boolean(),
   /**
-   * Splits the stream by key into this many partitions, each with its own leader, replicas and sequences. The number is fixed when the stream is
-   * created. @defaultValue what the stream has, else none
+   * Splits the stream by key into this many partitions, each with its own leader, replicas and sequences. The number is
+   * fixed when the stream is created.
+   * @defaultValue the existing setting, otherwise none
    */
   partitions: count({ least: 2, most: partitionsMax }),
   /**
-   * With `partitions`: this many first levels of a topic choose its partition. With 3, all topics below `/device/PRODUCT/ID` share one. It is fixed
-   * too. @defaultValue what the stream has, else the whole topic
+   * With `partitions`: the number of leading topic levels that determine the partition. With 3, all topics below
+   * `/device/PRODUCT/ID` share one. It cannot be changed later.
+   * @defaultValue the existing setting, otherwise the whole topic
    */
   keyLevels: count({ most: 32 }),
 });
@@ -117,11 +122,11 @@ export const consumerFields = fields({
   topics: list(pattern, { single: true }),
   /** An event that is not acknowledged within this time is delivered again. */
   ackWaitMs: duration({ usual: '30s', least: 100, most: '1d' }),
-  /** How often an event is delivered before it goes to the dead-letter stream, and the pauses between. */
+  /** How many times an event is delivered before it goes to the dead-letter stream, and the delays between attempts. */
   retry: retry({ attempts: 10, backoff: '1s', backoffMax: '5m' }),
   /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
   deadLetter: text(streamName),
-  /** Events that may be with handlers at the same time, over all members. */
+  /** Maximum number of events being handled at the same time, across all members. */
   inFlightMax: count({ usual: 1000, most: 100_000 }),
   /** The older name of `retry.attempts`. */
   attemptsMax: count({ most: 1_000_000, isOld: true }),

@@ -46,7 +46,7 @@ export interface RunningStreams {
   stop(): Promise<void>;
 }
 
-/** Opens the streams that live on this node, and serves them to other nodes. Without a data folder, streams live on other nodes only. */
+/** Opens the streams that live on this node, and serves them to other nodes. Without a data directory, streams live on other nodes only. */
 export async function start(host: FeatureHost<StreamsHostOptions>): Promise<RunningStreams> {
   const { name: self, environment, storage } = host;
   const { bus, rpc, membership, streamTable } = host.clusterParts;

@@ -8,8 +8,9 @@ import { declareCounter, declareGauge, type LabelOf } from '../../io/metrics/dec
 /** The metrics of streams and consumers. */
 const streamMetrics = {
   /**
-   * `appended` and `read`: records. `missed`: records that a reader or consumer did not get, because the disk lost them or they were deleted first.
-   * `gaps`: times in which the stream recorded nothing, because its leader was away or too slow, or another node had lost the records.
+   * `appended` and `read`: records. `missed`: records that a reader or consumer did not get, because the disk lost them
+   * or they were deleted first. `gaps`: times in which the stream recorded nothing, because its leader was down or too
+   * slow, or another node had lost the records.
    */
   events: declareCounter<'stream' | 'event'>(
     'scalebus_stream_events_total',

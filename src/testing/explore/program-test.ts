@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../node/options/node-options.js';
 /** The program that `exploreFaults` runs, and what must hold for it. A check fails if it throws or returns `false`. */
 export interface ProgramTest {
   /**
-   * The setup of each node, by its name. It runs after each start of the node, and the first setups run in this order. Each node has a data folder,
+   * The setup of each node, by its name. It runs after each start of the node, and the first setups run in this order. Each node has a data directory,
    * and the cluster has a registry.
    */
   readonly nodes: Readonly<Record<string, (node: ClusterNode) => unknown>>;
@@ -27,7 +27,7 @@ export interface ProgramTest {
 /** What a test has beside the cluster. */
 export interface SimWorld {
   /**
-   * Makes an object into a system outside the cluster, such as a database. Give the result to your program, and let the checks read the object itself.
+   * Makes an object into a system outside the cluster, such as a database. Pass the result to your program, and let the checks read the object itself.
    * Each call of a method takes some milliseconds, can fail before or after it has had its effect, and appears in the story of a failure.
    */
   external<System extends object>(name: string, system: System): External<System>;

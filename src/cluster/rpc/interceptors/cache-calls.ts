@@ -16,7 +16,7 @@ export interface CacheCallsOptions extends MethodSelection {
   readonly bytesMax?: number;
   /** Says who may share an answer, such as a user or a tenant. Without a string from it, calls need the same `meta` and headers. */
   readonly keyScope?: NonNullable<RegisterOptions['keyScope']>;
-  /** The clock, in milliseconds. Give the node's clock in a simulation. @defaultValue `performance.now` */
+  /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
   readonly now?: () => number;
 }
 

@@ -14,7 +14,7 @@ export interface LimitCallsOptions extends MethodSelection {
   readonly by?: (context: CallContext) => string;
   /** Most keys that are in use at the same time. Further keys share one limit. @defaultValue 10000 */
   readonly keysMax?: number;
-  /** The clock, in milliseconds. Give the node's clock in a simulation. @defaultValue `performance.now` */
+  /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
   readonly now?: () => number;
 }
 

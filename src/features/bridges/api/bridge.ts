@@ -41,7 +41,7 @@ export interface BridgeSettings {
   /** The names of the fields, as they were typed. */
   names(): readonly string[];
   text(name: string): string | undefined;
-  /** One text, or a list of texts. */
+  /** A string, or an array of strings. */
   texts(name: string): readonly string[] | undefined;
   word<Word extends string>(name: string, words: readonly Word[]): Word | undefined;
   integer(name: string, least: number, most: number): number | undefined;
@@ -117,7 +117,7 @@ export interface BridgeContext {
   readonly origin?: string;
   readonly connectTimeoutMs: number;
   readonly sendTimeoutMs: number;
-  /** Cancelled when the bridge gives up this attempt or link: destroy its sockets at once. */
+  /** Cancelled when the bridge abandons this attempt or link: destroy its sockets at once. */
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
@@ -185,7 +185,7 @@ export interface BridgeMessage {
   /** Messages of one key keep their order. By default the topic of the event. */
   readonly key: string;
   readonly value: unknown;
-  /** The value as bytes: bytes stay, a text is UTF-8, anything else is JSON. */
+  /** The value as bytes: bytes stay, a string is UTF-8, anything else is JSON. */
   readonly payload: Uint8Array;
   /** Those of the event and of the field `headers`, and the marks against loops. */
   readonly headers: Readonly<Record<string, string>>;

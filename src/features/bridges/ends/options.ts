@@ -24,11 +24,11 @@ const qos = choice([0, 1, 2], { usual: 1 });
 
 const connProperties = fields(
   {
-    /** How long the server keeps the session. A number counts seconds. @defaultValue 1d; with `cleanStart`, 0 */
+    /** How long the server keeps the session. A number means seconds. @defaultValue 1d; with `cleanStart`, 0 */
     sessionExpiryInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
-    /** Messages of the server that may wait for their acknowledgement. */
+    /** Maximum number of unacknowledged messages from the server. */
     receiveMaximum: count({ usual: 1000, most: 0xffff }),
-    /** The largest packet that the bridge takes. */
+    /** Maximum packet size that the bridge accepts. */
     maximumPacketSize: size({ usual: '8MiB', least: 128, most: '32MiB' }),
     /** User properties of CONNECT. */
     userProperty: map(orEmpty(shortText)),
@@ -37,20 +37,20 @@ const connProperties = fields(
 );
 
 const willProperties = fields({
-  /** How long the server waits before it publishes the will. A number counts seconds. @defaultValue 0 */
+  /** How long the server waits before it publishes the will. A number means seconds. @defaultValue 0 */
   willDelayInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
 });
 
 const will = fields({
-  /** Its MQTT topic. */
+  /** The MQTT topic of the will. */
   topic: anyText,
-  /** Its text. */
+  /** The payload of the will. */
   payload: shortText,
-  /** Its quality of service. */
+  /** The QoS of the will. */
   qos,
-  /** The server retains it. */
+  /** Whether the server retains the will. */
   retain: boolean({ usual: false }),
-  /** Its properties in MQTT 5. */
+  /** The MQTT 5 properties of the will. */
   properties: willProperties,
 });
 
@@ -64,15 +64,15 @@ export const mqttFields = fields({
   probeClientId: having(shortText, { aliases: ['probe_clientid'] }),
   /** MQTT: begins each connection with a new session. */
   cleanStart: boolean({ usual: false }),
-  /** MQTT: the keep-alive period. A number counts seconds. */
+  /** MQTT: the keep-alive period. A number means seconds. */
   keepalive: duration({ usual: '30s', bare: 's', least: 0, most: '65535s' }),
-  /** MQTT: messages that may wait for their acknowledgement. */
+  /** MQTT: maximum number of unacknowledged messages. */
   maxInflight: count({ usual: 1000, most: 65_000 }),
   /** MQTT 3: asks the server not to send the bridge's own messages back. @defaultValue true, if it has both directions */
   noLocalV4: boolean(),
   /** MQTT 5: properties of the connection. */
   connProperties,
-  /** MQTT: what the server publishes when the bridge is lost. */
+  /** MQTT: the message that the server publishes when the bridge disconnects unexpectedly. */
   will,
 });
 
@@ -91,7 +91,7 @@ export const mqttSubscriptionFields = fields({
   noLocal: boolean({ usual: true, aliases: ['nolocal'] }),
   /** MQTT 5: messages keep their retain flag. */
   retainAsPublished: boolean({ usual: true }),
-  /** MQTT 5: retained messages come at each subscription (0), at a new one (1), or never (2). */
+  /** MQTT 5: retained messages are sent on every subscribe (0), only for a new subscription (1), or never (2). */
   retainHandling: choice([0, 1, 2], { usual: 1 }),
 });
 
@@ -113,17 +113,17 @@ const mechanism = converted(anyText, (text) => {
 /** The fields of a Kafka bridge. */
 export const kafkaFields = fields({
   clientId: mqttFields.shape.clientId,
-  /** Kafka: how it logs in: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`. */
+  /** Kafka: the SASL mechanism: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`. */
   sasl: having(mechanism, { usual: 'PLAIN' }),
-  /** How batches are compressed. HTTP takes only `none` and `gzip`. */
+  /** How batches are compressed. HTTP supports only `none` and `gzip`. */
   compression: choice(['none', 'gzip', 'snappy', 'lz4', 'zstd'], { usual: 'none' }),
-  /** Kafka: the broker drops a batch that it has already. */
+  /** Kafka: enables the idempotent producer, so that the broker drops duplicate batches. */
   idempotent: boolean({ usual: true }),
   /** Kafka: asks the broker to create a missing topic. */
   createTopics: boolean({ usual: false }),
   /** Kafka: how a key selects a partition. */
   partitioner: choice(['murmur2', 'crc32', 'round-robin'], { usual: 'murmur2' }),
-  /** Kafka: after this time without a heartbeat, the group gives the partitions to another member. */
+  /** Kafka: after this time without a heartbeat, the group reassigns the partitions to another member. */
   sessionTimeoutMs: duration({ usual: '15s', least: '1s', bare: 'ms' }),
   /** Kafka: the largest size of a received batch after decompression. */
   decodedMax: size({ usual: '64MiB', least: 1024, most: '1GiB' }),
@@ -132,23 +132,23 @@ export const kafkaFields = fields({
 
 /** What an item of `forwards` has in a Kafka bridge. */
 export const kafkaForwardFields = fields({
-  /** Kafka: an expression for the partition. @defaultValue as `partitioner` says */
+  /** Kafka: an expression for the partition. @defaultValue chosen by `partitioner` */
   partition: expression,
 });
 
 /** The fields of an HTTP bridge. */
 export const httpFields = fields({
-  /** HTTP: the form of the body. */
+  /** HTTP: the format of the request body. */
   format: choice(['json', 'ndjson', 'elasticsearch', 'influx'], { usual: 'json' }),
   /** HTTP: headers of each request. Each value is a secret. */
   headers: map(orEmpty(bridgeSecret)),
   /** HTTP: signs each request, as Standard Webhooks describes. */
   secret: signingSecret,
-  /** HTTP: the address of a proxy, or `false`. @defaultValue as `HTTP_PROXY` and `HTTPS_PROXY` say, with `NODE_USE_ENV_PROXY=1` */
+  /** HTTP: the proxy URL, or `false`. @defaultValue `HTTP_PROXY` and `HTTPS_PROXY`, if `NODE_USE_ENV_PROXY=1` is set */
   proxy: either([choice([false]), bridgeSecret], { expected: 'an address or false' }),
   /** HTTP: how the body is compressed. */
   compression: choice(['none', 'gzip'], { usual: 'none' }),
-  /** HTTP: a path that answers GET while the server works. */
+  /** HTTP: the path of a health endpoint that responds to GET. */
   healthPath: anyText,
 });
 
@@ -172,7 +172,7 @@ export const influxFields = fields({
   time: expression,
   /** HTTP with `influx`: the fields that are written as integers. */
   integers: texts,
-  /** HTTP with `influx`: each value inside an object or list is also a field, such as `ENERGY.Power`. */
+  /** HTTP with `influx`: each value inside an object or array is also a field, such as `ENERGY.Power`. */
   paths: boolean({ usual: true }),
 });
 
@@ -235,7 +235,7 @@ export const redisRouteFields = fields({
 /** What an item of `forwards` has in a Redis bridge. */
 export const redisForwardFields = fields({
   ...redisRouteFields.shape,
-  /** Redis: cuts the stream to about this number of entries. @defaultValue no limit */
+  /** Redis: trims the stream to about this number of entries. @defaultValue no limit */
   maxLength: count(),
 });
 
@@ -281,9 +281,12 @@ export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...readin
 /** What an item of `forwards` has in such a bridge. */
 export const rocketmqClassicForwardFields = fields({
   ...rocketmqForwardFields.shape,
-  /** RocketMQ by name servers: the names of the brokers that share the keys. @defaultValue those of an ordered topic, or all that were seen */
+  /**
+   * RocketMQ via name servers: the names of the brokers that share the keys.
+   * @defaultValue those of an ordered topic, or all that were seen
+   */
   brokers: texts,
-  /** RocketMQ by name servers: a key waits while its broker is away. With `false` it moves to another one. */
+  /** RocketMQ via name servers: a key waits while its broker is down. With `false` it moves to another one. */
   ordered: boolean({ usual: true }),
 });
 

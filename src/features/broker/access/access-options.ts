@@ -5,17 +5,17 @@ import { httpUrl } from '../logins/login-options.js';
 
 /** A service that decides about each topic and filter. It gets a POST with JSON. */
 export const authorizerFields = fields({
-  /** The address of the service. */
+  /** The URL of the service. */
   url: having(httpUrl, { required: true }),
-  /** For a `url` with `https://`. */
+  /** TLS options for an `https://` URL. */
   tls: clientTls,
   /** Headers of each request, such as `authorization`. */
   headers: map(secret({ least: 0 })),
-  /** Longest wait for an answer. After it the client is disconnected. */
+  /** Response timeout. When it expires, the client is disconnected. */
   timeoutMs: duration({ usual: '5s' }),
-  /** How long an answer about a topic counts. With 0 the service is asked about every message. */
+  /** How long a decision about a topic is cached. With 0, the service is called for every message. */
   cacheMs: duration({ usual: '1m', least: 0 }),
-  /** Answers that are kept for each connection. */
+  /** Maximum number of cached decisions per connection. */
   cacheMax: count({ usual: 32, most: 10_000 }),
 });
 

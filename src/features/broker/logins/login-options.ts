@@ -29,21 +29,21 @@ export const httpUrl = converted(secret({ isUrl: true }), (url) => {
 
 /** The password is a JSON Web Token. Give one of `secret`, `publicKey` and `jwksUrl`. */
 export const jwtLoginFields = fields({
-  /** The secret of tokens with HMAC. */
+  /** The secret for HMAC-signed tokens. */
   secret: secret(),
-  /** The key that checks signatures: a PEM text, or the path of its file. */
+  /** The key that checks signatures: a PEM string, or the path of its file. */
   publicKey: pem(),
-  /** The address of a set of public keys. */
+  /** The URL of a JSON Web Key Set. */
   jwksUrl: httpUrl,
-  /** For a `jwksUrl` with `https://`. */
+  /** TLS options for an `https://` URL in `jwksUrl`. */
   tls: clientTls,
   /** The claim `iss` must have this value. */
   issuer: text(),
   /** The claim `aud` must have this value. */
   audience: text(),
-  /** How long a token counts before its `nbf` and after its `exp`. @defaultValue 1m before `nbf`, and no time after `exp` */
+  /** How long a token is accepted before its `nbf` and after its `exp`. @defaultValue 1m before `nbf`, and no time after `exp` */
   clockToleranceMs: duration({ least: 0, most: '1d' }),
-  /** The claim with the name of the user: a text or a whole number. Periods lead into objects, as in `device.serial`. */
+  /** The claim that holds the user name, as a string or an integer. Use dots for nested claims, as in `device.serial`. */
   userClaim: text({ usual: 'sub' }),
   /** A claim that must equal the client id. */
   clientIdClaim: text(),
@@ -51,13 +51,13 @@ export const jwtLoginFields = fields({
 
 /** A service decides. It gets a POST with JSON. */
 export const httpLoginFields = fields({
-  /** The address of the service. */
+  /** The URL of the service. */
   url: having(httpUrl, { required: true }),
-  /** For a `url` with `https://`. */
+  /** TLS options for an `https://` URL. */
   tls: clientTls,
   /** Headers of each request, such as `authorization`. */
   headers: map(secret({ least: 0 })),
-  /** Longest wait for the answer. */
+  /** Response timeout. */
   timeoutMs: duration({ usual: '5s' }),
 });
 
@@ -66,19 +66,19 @@ export type RunQuery = (sql: string, values: readonly string[]) => readonly unkn
 
 /** Users are rows of a table. `${username}` and `${clientid}` in a query become parameters. */
 export const sqlLoginFields = fields({
-  /** `postgres://…` with the package `pg`, or `mysql://…` or `mariadb://…` with `mysql2`. A program may give a function for any other database. */
+  /** `postgres://…` with the package `pg`, or `mysql://…` or `mariadb://…` with `mysql2`. A program can pass a function for any other database. */
   database: either([database, callback<RunQuery>()], { required: true }),
-  /** Certificates for the database. @defaultValue as the address says */
+  /** TLS options for the database. @defaultValue determined by the URL */
   tls: clientTls,
   /** Selects `password_hash`, and if needed `salt` and `is_superuser`. */
   query: text({ required: true }),
   /** Selects `permission`, `action` and `topic` of the rules of a client. */
   aclQuery: text(),
-  /** The method of hashes that do not name one. */
+  /** The algorithm for hashes that do not specify one. */
   hash: choice(['plain', 'md5', 'sha1', 'sha256', 'sha512'], { usual: 'sha256' }),
-  /** Whether the salt stands before the password or behind it. */
+  /** Whether the salt comes before or after the password. */
   saltPosition: choice(['prefix', 'suffix'], { usual: 'prefix' }),
-  /** Longest wait for the database. */
+  /** Timeout for the database. */
   timeoutMs: duration({ usual: '5s' }),
 });
 
@@ -95,7 +95,7 @@ export const loginField = either([
     thingsboard: noFields,
     'device-tokens': noFields,
     'password-file': fields({
-      /** A password file in the format of mosquitto. */
+      /** A password file in mosquitto format. */
       file: path({ required: true }),
     }),
     jwt: jwtLoginFields,

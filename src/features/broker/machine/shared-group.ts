@@ -12,7 +12,7 @@ export type SharedStrategy = 'round-robin' | CurrentGroupStrategy;
 export interface MemberView {
   readonly self: string;
   readonly strategy: SharedStrategy;
-  /** A random whole number below `count`. */
+  /** A random integer below `count`. */
   draw(count: number): number;
   /** Messages that wait for the member, as far as this node sees them. */
   countPending(member: SharedMember): number;

@@ -13,7 +13,7 @@ export interface ProtocolDefinition<State = Record<string, unknown>> {
   readonly needsLogin?: boolean;
   /** Topic filters, for a protocol that reads `context.topic`. */
   readonly filters?: readonly string[];
-  /** Which device each of these topics belongs to, for the rights at a broker. */
+  /** Which device each of these topics belongs to, for the permissions at a broker. */
   readonly topics?: readonly TopicOwner[];
   /** The frame is the function's own copy. */
   decode(frame: Uint8Array, context: DecodeContext<State>): FrameMessage | readonly FrameMessage[] | undefined;
@@ -75,7 +75,7 @@ export interface FrameCommand<State> {
   readonly state: Partial<State>;
 }
 
-/** A command with details. With bytes or a text alone, the next reply without an id is the answer. */
+/** A command with details. With bytes or a string alone, the next reply without an id is the answer. */
 export interface CommandFrame {
   readonly frame: Uint8Array | string;
   /** The id that the reply will have. */

@@ -37,7 +37,7 @@ export interface DeviceClient {
   readonly remote: string;
   /** The user name that the client gave. It is verified only if the component authenticates clients. */
   readonly user: string | undefined;
-  /** Set if the client is no connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
+  /** Set if the client is not a connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
   readonly onlineForMs?: number | undefined;
   /** Devices that the client can carry, if that differs from the usual limit. */
   readonly devicesMax?: number | undefined;
@@ -45,7 +45,7 @@ export interface DeviceClient {
   readonly takesOver?: boolean | undefined;
   /** It stands for devices that have nothing to do with each other, so it cannot log in as one of them. */
   readonly isPooled?: boolean | undefined;
-  /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
+  /** It also delivers topics that belong to no device, as another broker does. They are not errors. */
   readonly hasOtherTopics?: boolean | undefined;
   /** The tenant of its login. `allows` then gets the tenant's own names. */
   readonly tenant?: string | undefined;
@@ -87,7 +87,7 @@ export interface RetainedWish {
   readonly parent?: DeviceRef;
 }
 
-/** A client that asks to connect. All texts are limited in length. The password is a copy that the hook may keep. */
+/** A client that asks to connect. All strings are limited in length. The password is a copy that the hook may keep. */
 export interface ConnectAttempt {
   readonly clientId: string;
   readonly user: string | undefined;
@@ -376,7 +376,7 @@ export interface EncodedCommand extends TransportMessage {
   readonly timeoutMs?: number | undefined;
 }
 
-/** A device, identified by product and id. Both are the device's own texts, not yet escaped for topics. */
+/** A device, identified by product and id. Both are the device's own strings, not yet escaped for topics. */
 export interface DeviceRef {
   readonly product: string;
   readonly id: string;

@@ -13,7 +13,7 @@ export const gatewayMetrics = {
    */
   events: declareCounter<'transport' | 'address' | 'event'>(
     'scalebus_gateway_events_total',
-    'What a gateway did, by event',
+    'Gateway activity, by event',
   ),
   /** Messages that need no acknowledgement do not count. */
   acknowledgementDuration: declareHistogram<'transport'>(
@@ -38,7 +38,7 @@ export const networkMetrics = {
    */
   events: declareCounter<'transport' | 'address' | 'event'>(
     'scalebus_network_events_total',
-    'What a listener did, by event',
+    'Listener activity, by event',
   ),
   connections: declareGauge<'transport' | 'address'>('scalebus_network_connections', 'Open connections of a listener'),
   clients: declareGauge<'transport' | 'address'>(

@@ -11,15 +11,15 @@ export const gatewayLimits = fields({
    * With the node option `copies` it also waits, for up to 20 s, until all streams, bridges and rules have the message.
    */
   acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { usual: 'accepted' }),
-  /** Longest wait for a confirmation. 1s to 30s is sensible. */
+  /** Timeout for a confirmation. 1s to 30s is sensible. */
   acknowledgeTimeoutMs: duration({ usual: '5s' }),
-  /** Longest wait for a device's reply to a command. An earlier deadline of the caller counts. */
+  /** Timeout for a device's reply to a command. An earlier deadline of the caller takes precedence. */
   commandTimeoutMs: duration({ usual: '30s' }),
-  /** Commands that can wait for one device. Further ones are refused with `overloaded`. */
+  /** Maximum number of pending commands per device. Further ones are refused with `overloaded`. */
   commandsPerDeviceMax: count({ usual: 32 }),
-  /** Commands that can wait for all devices of this gateway together. */
+  /** Maximum number of pending commands across all devices of this gateway. */
   commandsMax: count({ usual: 10_000 }),
-  /** How much each user may use at this listener. Clients without a name share one count. In a broker, its own `quotas` count instead. */
+  /** Resource limits per user on this listener. Anonymous clients share one quota. In a broker, the broker's `quotas` apply instead. */
   quotas: quotaFields,
 });
 
@@ -39,7 +39,11 @@ export const gatewayFields = fields({
 
 /** What a resource gives in place of the objects of a program. */
 export const moduleFields = fields({
-  /** The protocol of the devices: the name of a built-in one, a profile, `!file` with a profile or a module, or a list of these. @defaultValue JSON */
+  /**
+   * The protocol of the devices: the name of a built-in one, a profile, `!file` with a profile or a module, or an array
+   * of these.
+   * @defaultValue JSON
+   */
   protocol: data(),
   /** `!file` with a module that exports `authenticate`. */
   authenticate: data(),

@@ -4,7 +4,7 @@ export interface LoginPass {
   readonly secretSinceMs?: number | undefined;
   /** The client has only the secret of a product. This gives its device a secret of its own, and rejects with a `ClusterError`. */
   readonly enrol?: (device: string, secretName: string) => Promise<string>;
-  /** Whether a text shows the secret that the client has logged in with. Such a value is left out of its reports and events. */
+  /** Whether a string shows the secret that the client has logged in with. Such a value is left out of its reports and events. */
   readonly showsSecret?: ((text: string) => boolean) | undefined;
   /** @internal The client is a device, so it gets what the gateway sends it, also on a topic that it shares with others. */
   readonly readsCommands?: true;

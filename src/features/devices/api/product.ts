@@ -10,7 +10,7 @@ export interface ValueModel {
   readonly min?: number;
   /** The highest number that is allowed. */
   readonly max?: number;
-  /** Most characters of a text, or items of a list. */
+  /** Maximum length of a string or an array. */
   readonly lengthMax?: number;
   /** The only values that are allowed. */
   readonly oneOf?: readonly (string | number | boolean)[];

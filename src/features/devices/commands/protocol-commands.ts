@@ -13,14 +13,14 @@ export const protocolOperations = [
   defineGroup('protocol', 'try device protocols and profiles, without a node'),
   defineLocalCommand({
     usage: 'protocol try <protocol>',
-    summary: 'show what a module, a profile or an included protocol makes of messages',
+    summary: 'show how a module, a profile or a built-in protocol decodes messages',
     flags: fields({
       topic: flag('--topic <TOPIC>', 'topic of the messages that follow; can be repeated', repeated),
       hex: flag('--hex <BYTES>', 'a message, such as "aa 01 ff"; can be repeated', repeated),
       text: flag('--text <TEXT>', 'a message as text; can be repeated', repeated),
       base64: flag('--base64 <BYTES>', 'a message in Base64; can be repeated', repeated),
       command: flag('--command <NAME>', 'then show the message of this command'),
-      input: flag('--input <VALUE>', 'input of the command, JSON or a text'),
+      input: flag('--input <VALUE>', 'input of the command, JSON or a string'),
       device: flag('--device <PRODUCT/ID>', 'device of the command; default that of the last message'),
       product: flag('--product <FILE>', 'also check the values against this model'),
       json,
@@ -32,7 +32,7 @@ export const protocolOperations = [
     },
   }),
   defineOperation({
-    summary: 'give the included profiles as YAML, by name',
+    summary: 'get the included profiles as YAML, by name',
     http: 'GET /api/profiles',
     right: ['view', 'devices'],
     answer: async () => Object.fromEntries(await loadProfiles()),
@@ -40,7 +40,7 @@ export const protocolOperations = [
   }),
   defineLocalCommand({
     usage: 'protocol show <name>',
-    summary: 'print an included profile, as a start for your own',
+    summary: 'print a built-in profile as a starting point for your own',
     run: async ({ terminal }, { name }) => {
       const profiles = await loadProfiles();
       const text = profiles.get(name);
@@ -50,7 +50,7 @@ export const protocolOperations = [
   }),
   defineGroup('product', 'read the models of products, without a node'),
   defineOperation({
-    summary: 'check models of scalebus, JetLinks, Aliyun or DTDL, and give them in the form of scalebus',
+    summary: 'validate scalebus, JetLinks, Aliyun or DTDL models, and return them in the scalebus format',
     input: fields({ text: required('YAML or JSON'), name: optional('the name of a product that has none') }),
     http: 'POST /api/products/check',
     right: ['manage', 'resources'],

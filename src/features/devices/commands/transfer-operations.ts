@@ -41,7 +41,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
   return [
     defineOperation({
       right: ['manage', 'devices'],
-      summary: 'say what put would do with a device, and change nothing',
+      summary: 'show what put would do with a device, and change nothing',
       input: fields({ device: required('product/id'), entry: optional('as for put', uncheckedFields<DeviceEntry>()) }),
       wire: tryPut,
       tenants: { input: toClusterEntry, output: unchanged },
@@ -76,17 +76,17 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
 }
 
 const importFlags = fields({
-  product: flag('--product <NAME>', 'the product of rows that name none'),
-  delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+  product: flag('--product <NAME>', 'the product of rows that specify none'),
+  delimiter: flag('--delimiter <TEXT>', 'cell delimiter; detected from the header by default'),
   sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
-  dryRun: flag('--dry-run', 'say what would be added, changed or refused, and change nothing', toggle),
+  dryRun: flag('--dry-run', 'show what would be added, changed or refused, and change nothing', toggle),
 });
 
 function createExport({ list }: TransferWires) {
   return [
     defineOperation({
       right: ['view', 'devices'],
-      summary: 'give the entries of devices as put takes them, without secrets',
+      summary: 'get device entries in the format that put accepts, without secrets',
       input: fields({
         ...filter,
         state: anyState,
@@ -115,7 +115,7 @@ function createExport({ list }: TransferWires) {
           'csv, unless --json or the name of --out says jsonl',
           choice(['csv', 'jsonl']),
         ),
-        out: flag('--out <FILE>', 'write this file in place of the standard output', path()),
+        out: flag('--out <FILE>', 'write this file instead of the standard output', path()),
       }),
       run: async (work, { format, out, ...chosen }) => {
         const { exportDevices } = await import('./export-devices.js');

@@ -22,13 +22,16 @@ import { proxiesField } from '../../../io/transport/proxies-field.js';
 
 /** The limits of a listener. They can change while it runs. */
 export const listenerLimits = fields({
-  /** Connections, senders of datagrams, or logins. Further ones are refused, unless a connection without a login gives way. */
+  /**
+   * Maximum number of connections, datagram senders or logins. Further ones are refused, unless an unauthenticated
+   * connection can be closed to make room.
+   */
   clientsMax: count({ usual: 20_000 }),
   /** Largest frame, datagram or body. A slow sender can occupy twice that memory. An MQTT client takes 4MiB by default. */
   messageBytesMax: size({ usual: '64KiB', most: deviceFrameBytesMax }),
-  /** Bytes that can wait for one client, in each direction. */
+  /** Maximum buffer size per client, in each direction. */
   bufferedBytesMax: size({ usual: '256KiB' }),
-  /** Longest time for a dial, a TLS handshake, or the hook `authenticate`. */
+  /** Timeout for an outgoing connection, a TLS handshake or the `authenticate` hook. */
   connectTimeoutMs: duration({ usual: '10s' }),
   /** Time that a new connection has for its first readable message, and an HTTP client for each request. */
   firstMessageMs: duration({ usual: '1m' }),
@@ -36,7 +39,7 @@ export const listenerLimits = fields({
   idleMs: duration({ usual: '10m' }),
   /** A device without a connection is online for this time after each message. An MQTT client has no limit by default. */
   onlineForMs: duration({ usual: '10m' }),
-  /** Longest wait of an HTTP request for a command. */
+  /** How long an HTTP long poll waits for a command. */
   pollMs: duration({ usual: '30s' }),
 });
 
@@ -44,12 +47,12 @@ export const listenerLimits = fields({
 export const commonFields = fields({
   ...gatewayFields.shape,
   ...listenerLimits.shape,
-  /** Keeps the port and the connections of devices, but takes no messages. */
+  /** Keeps the port and the device connections open, but accepts no messages. */
   paused: boolean({ usual: false }),
 });
 
 const server = {
-  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 takes any free port. */
+  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 picks any free port. */
   listen: text(),
   /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password without a user. `certificate` takes the device that the client's certificate names. */
   authenticate: either([choice(['directory', 'tokens', 'certificate']), callback<Authenticate>()], {
@@ -77,7 +80,7 @@ const client = {
 };
 
 const framed = {
-  /** How TCP bytes are cut into frames. @defaultValue that of the protocol; lines for a protocol with topics */
+  /** How the TCP byte stream is split into frames. @defaultValue that of the protocol; lines for a protocol with topics */
   frame: framingField,
 };
 
@@ -87,13 +90,13 @@ export const modbusFields = fields({
   units: map(text({ expected: 'product/id' })),
   /** Modbus: the registers of each unit, by property. */
   registers: map(registerFields, { expected: 'properties with their registers, such as { voltage: { input: 0 } }' }),
-  /** Modbus: the time between two polls of a unit. */
+  /** Modbus: the polling interval for each unit. */
   everyMs: duration({ usual: '1s' }),
-  /** Modbus: longest wait for an answer. */
+  /** Modbus: the response timeout. */
   answerMs: duration({ usual: '1s' }),
-  /** Modbus: most registers or bits in one request. */
+  /** Modbus: maximum number of registers or bits in one request. */
   blockMax: count({ usual: 125, most: 125 }),
-  /** Modbus: the pause between an answer and the next request. @defaultValue none; 3.5 characters on a serial line */
+  /** Modbus: the delay between a response and the next request. @defaultValue none; 3.5 characters on a serial line */
   gapMs: duration(),
 });
 
@@ -105,7 +108,7 @@ const modbusOverTcp = {
 
 /** How a serial line sends its characters of eight bits. */
 export const serialFields = fields({
-  /** Serial line: bits in a second. */
+  /** Serial line: the baud rate. */
   baud: count({ usual: 9600, least: 50, most: 4_000_000 }),
   /** Serial line: the parity bit. */
   parity: choice(['none', 'even', 'odd'], { usual: 'none' }),
@@ -137,20 +140,23 @@ export const transportShapes = {
   modems: {
     ...connected,
     ...modbusOverTcp,
-    /** Modbus with `listen`: the `units` of each modem, by the first bytes that it sends: a text, or `hex:` with digits. */
+    /** Modbus with `listen`: the `units` of each modem, by the first bytes that it sends: a string, or `hex:` with digits. */
     modems: map(modbusFields.shape.units, {
       expected: "greetings with their units, such as { dtu1: { 1: 'meter/m1' } }",
     }),
   },
   'mqtt-client': {
     ...client,
-    /** MQTT client: the user at the broker. It is no secret, so it takes no variable. */
+    /** MQTT client: the user name for the broker. Variables are not expanded, because it is not a secret. */
     user: text(),
     /** MQTT client: the password at the broker. */
     password: secret(),
-    /** MQTT client: with an id, the broker keeps messages while the client is away. @defaultValue a random id without a stored session */
+    /**
+     * MQTT client: with an id, the broker keeps messages while the client is offline.
+     * @defaultValue a random id without a stored session
+     */
     clientId: text(),
-    /** MQTT client: what it subscribes to. @defaultValue the filters of the protocol */
+    /** MQTT client: the topic filters to subscribe to. @defaultValue the filters of the protocol */
     filters: list(text(), { expected: "a list of texts, such as ['meters/#']" }),
     /** MQTT client: the name of a shared subscription, by which several nodes divide the messages. */
     share: text(),
@@ -163,7 +169,7 @@ export const transportShapes = {
 export const listenerFields = fields({
   ...transportShapes.ws,
   ...transportShapes['tcp-client'],
-  /** With `listen` it needs `cert` and `key`. With `connect`, `ca` names the authorities of the server. */
+  /** TLS options. `listen` requires `cert` and `key`. With `connect`, `ca` holds the trusted CA certificates. */
   tls: fields({ ...serverTlsFields.shape, ...clientTls.shape }),
   ...transportShapes.modems,
   ...transportShapes.serial,

@@ -14,7 +14,7 @@ export interface DeviceListener {
   readonly address: string;
   /**
    * Replaces all options. Devices stay connected if only `protocol`, `paused`, limits or the own certificate differ. If it rejects, the earlier
-   * options go on.
+   * options continue.
    */
   update(options: DeviceListenerOptions): Promise<void>;
   /** Counters of the gateway and of its transport, and the last message that was refused. */

@@ -3,7 +3,7 @@ import type { ResourceSource } from '../../../state/resources/api.js';
 import type { HostNode } from '../../../host/host-node.js';
 
 /**
- * Gives one node the products of files or folders, without a registry. Give each node the same ones. Rejects with `invalid-options`, and names
+ * Gives one node the products of files or folders, without a registry. Load the same ones on every node. Rejects with `invalid-options`, and names
  * file and line; then no product is added.
  *
  * @example

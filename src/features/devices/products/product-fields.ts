@@ -29,27 +29,27 @@ const value: Field<unknown, unknown, 'optional'> = having(
 
 /** A value that is written as a map with `type`. */
 export const valueFields = fields({
-  /** What the value is. `time` is milliseconds since 1970, or ISO 8601 text. */
+  /** The type of the value. `time` is milliseconds since 1970, or an ISO 8601 string. */
   type: choice(valueTypes, { required: true }),
-  /** A name for people. */
+  /** A display name. */
   title: text(),
   /** The unit, such as `Cel`. It is never converted. */
   unit: text(),
-  /** The lowest number. */
+  /** The minimum value. */
   min: number(),
-  /** The highest number. */
+  /** The maximum value. */
   max: number(),
-  /** Most characters of a text, or items of a list. */
+  /** Maximum length of a string or an array. */
   lengthMax: count(),
-  /** The numbers or texts that are allowed. */
+  /** The numbers or strings that are allowed. */
   oneOf: list(text(), { single: true }),
   /** The known fields of an object. */
   fields: map(value),
-  /** Each item of a list, or each value of an object whose names are free. */
+  /** The type of each array item, or of each value of an object with arbitrary keys. */
   items: value,
   /** For a property: the command `write` may set it. For a field of an object, `false` keeps commands from setting it. */
   write: boolean(),
-  /** For a field of an object: it must be there. */
+  /** For a field of an object: whether it is required. */
   required: boolean(),
 });
 
@@ -57,29 +57,29 @@ const valueForms = either([choice(valueTypes), valueFields, map(value)]);
 
 /** An event that devices of a product send. */
 export const eventFields = fields({
-  /** A name for people. */
+  /** A display name. */
   title: text(),
-  /** What the event carries. */
+  /** The payload of the event. */
   data: value,
 });
 
 /** A command that devices of a product understand. */
 export const commandFields = fields({
-  /** A name for people. */
+  /** A display name. */
   title: text(),
-  /** What the command takes. */
+  /** The input of the command. */
   input: value,
-  /** What the device answers. It is a description, and is not checked. */
+  /** The response of the device. It serves as documentation and is not validated. */
   output: value,
 });
 
 /** A product in a file or a resource. */
 export const productFields = fields({
-  /** The product in topics. @defaultValue the name of the file */
+  /** The name of the product, as used in topics. @defaultValue the name of the file */
   name: text(),
   /** An older name of `name`, which may stand beside it. */
   product: text({ isOld: true }),
-  /** A name for people. */
+  /** A display name. */
   title: text(),
   /** The thing model of JetLinks or Aliyun, or DTDL 2, as in `!file model.json`. */
   model: data(),
@@ -91,7 +91,7 @@ export const productFields = fields({
   commands: map(commandFields),
   /** The settings that the entry of a device may have, by name. Without it they are not checked. */
   settings: map(value),
-  /** A message with a wrong value passes and is counted, or the whole message is dropped. @defaultValue `count` */
+  /** Whether a message with an invalid value is accepted and counted, or dropped entirely. @defaultValue `count` */
   ifInvalid: choice(['count', 'refuse']),
   /** What happens to a device that is not in the directory. @defaultValue `refuse` with a login, else `accept` */
   ifUnknown: choice(['accept', 'register', 'refuse']),
@@ -99,21 +99,28 @@ export const productFields = fields({
   ifUnreachable: choice(['accept', 'refuse']),
   /** A device is online for this time after each message, also without a connection. */
   onlineForMs: duration(),
-  /** A connected device is silent after this time without a message. */
+  /** A connected device is considered silent after this time without a message. */
   silentAfterMs: duration(),
-  /** The field of a report, or of the data of an event, that has its time: seconds to nanoseconds since 1970, or ISO 8601. @defaultValue the time of arrival counts */
+  /** The field of a report, or of the data of an event, that holds its timestamp: seconds to nanoseconds since 1970, or ISO 8601. @defaultValue the time of arrival */
   timeField: text(),
-  /** The zone of a time in `timeField` that names none, such as `Europe/Berlin`. @defaultValue `UTC` */
+  /** The time zone for `timeField` values that specify none, such as `Europe/Berlin`. @defaultValue `UTC` */
   timeZone: converted(text(), checkZone),
   /** A reply with `"more": true` is a part, and its command waits for the rest. With `false`, the first reply ends the command. @defaultValue `true` */
   replyParts: boolean(),
   /** Its devices may log in with the MD5 signature of JetLinks. */
   login: choice(['jetlinks']),
-  /** The client ids that its devices may use when they log in at a broker. `{device}` is the id of the device, and `*` is any text. @defaultValue any */
+  /**
+   * The client ids that its devices may use when they log in at a broker. `{device}` is the id of the device, and `*`
+   * matches any string.
+   * @defaultValue any
+   */
   clientIds: list(text(), { single: true }),
-  /** Products whose unknown devices get an entry as the children of a device of this product, when it carries their first message. */
+  /**
+   * Products whose unknown devices are registered automatically as children of a device of this product, when it relays
+   * their first message.
+   */
   registersChildren: list(text(), { single: true }),
-  /** Lets a new device present a secret of the product, and get one of its own. */
+  /** Lets a new device exchange the product's secret for a secret of its own. */
   provisioning: provisioningFields,
 });
 

@@ -10,7 +10,7 @@ export const topicFields = fields({
   where: expression,
   /** Replaces the bytes for the fields below, as in `fromBase64(value.data)`. */
   payload: expression,
-  /** A list of up to 1,000 items. The fields below run for each `item`. */
+  /** An array of up to 1,000 items. The fields below run for each `item`. */
   each: expression,
   /** The id of the device, if the topic lacks it; up to 128 characters. */
   device: expression,
@@ -30,15 +30,18 @@ export const topicFields = fields({
   data: expression,
   /** A value, such as a counter. The event counts only if it differs from that in the last message of this topic and device. */
   changed: expression,
-  /** `true` if the message repeats what is known. Like a retained one, it is no sign of life and no event. */
+  /**
+   * `true` if the message repeats known state. Like a retained message, it neither counts as device activity nor
+   * produces an event.
+   */
   retained: expression,
   /** The id of the command that this message answers, or `next` for a device that sends no ids. Commands then go out one at a time, and the next such message counts as the answer, even if a button caused it. */
   reply: expression,
   /** The result of the command. @defaultValue `value` */
   output: expression,
-  /** Why the command failed. `null`, `false`, 0 and an empty text mean success. */
+  /** Why the command failed. `null`, `false`, 0 and an empty string mean success. */
   error: expression,
-  /** `true` if further parts of the reply follow. The result is then the list of all parts. */
+  /** `true` if further parts of the reply follow. The result is then an array of all parts. */
   more: expression,
 });
 
@@ -48,13 +51,13 @@ export const profileCommandFields = fields({
   topic: text({ required: true, expected: "a topic in quotes, such as 'cmnd/{device}/{name}'" }),
   /** A condition, such as `name == "read"`. */
   where: expression,
-  /** Text and bytes are sent as they are, other values as JSON. @defaultValue `input` */
+  /** Strings and bytes are sent as they are, other values as JSON. @defaultValue `input` */
   payload: expression,
-  /** How the answer is found. @defaultValue what the topics have */
+  /** How a reply is matched to its command. @defaultValue derived from `topics` */
   reply: choice(['id', 'next', 'none']),
   /** The quality of service of MQTT. */
   qos: count({ least: 0, most: 1, usual: 1 }),
-  /** The longest wait for the reply. */
+  /** Timeout for the reply. */
   timeoutMs: duration(),
 });
 
@@ -66,9 +69,9 @@ export const profileFields = fields({
   viaProduct: text(),
   /** A device is online for this time after each message. */
   onlineForMs: duration(),
-  /** What messages mean. The first entry that fits is used. */
+  /** How incoming messages are decoded. The first matching entry is used. */
   topics: list(topicFields, { single: true }),
-  /** How commands are sent. The first entry that fits is used. */
+  /** How commands are sent. The first matching entry is used. */
   commands: list(profileCommandFields, { single: true }),
   /** An older name of `commands`, which may stand beside it. */
   command: list(profileCommandFields, { single: true, isOld: true }),

@@ -6,7 +6,7 @@ export const rotationInputs = {
   secret: flag('--secret <TEXT>', 'the new secret; a random one by default', secret()),
   overlapMs: flag(
     '--overlap <DURATION>',
-    'how long the old secret counts; 1d by default',
+    'how long the old secret stays valid; 1d by default',
     duration({ least: 0, most: '365d' }),
   ),
 };

@@ -25,7 +25,7 @@ type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: st
 /** What people and tools can ask about the secrets of devices and products. */
 export const secretOperations = [
   defineOperation({
-    summary: 'give a device a new secret, while the old one counts for a time',
+    summary: 'rotate the secret of a device; the old one stays valid for a while',
     right: ['manage', 'devices'],
     input: fields({ device: required('product/id'), name: secretName, ...rotationInputs }),
     wire: defineWire(service, 'rotate', call<Scoped<DeviceRotation>, RotatedSecret>()),
@@ -38,7 +38,7 @@ export const secretOperations = [
     cli: { usage: 'device rotate <device>', lines: rotationToLines },
   }),
   defineOperation({
-    summary: 'give a product a new secret for provisioning, while the old one counts for a time',
+    summary: 'rotate the provisioning secret of a product; the old one stays valid for a while',
     right: ['manage', 'resources'],
     input: fields({ product: required('the name of the product'), ...rotationInputs }),
     wire: defineWire(service, 'rotateProduct', call<ProductRotation, RotatedSecret>()),

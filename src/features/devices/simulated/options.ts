@@ -31,46 +31,46 @@ export const simulationFlags = fields({
   ),
   /** The number of devices. Each needs one open file. @defaultValue 10, or all of `devices` */
   count: flag('--count <N>', 'number of devices; 10, or all of --devices', count({ most: devicesMax })),
-  /** The ids are this text and a number. */
-  prefix: flag('--prefix <TEXT>', 'the ids are this text and a number', text({ least: 0, usual: 'sim-' })),
+  /** The prefix of the device ids, which is followed by a number. */
+  prefix: flag('--prefix <TEXT>', 'prefix of the device ids, followed by a number', text({ least: 0, usual: 'sim-' })),
   /** The number of the first device. */
   first: flag('--first <N>', 'number of the first device', count({ least: 0, most: 1e12, usual: 1 })),
-  /** The time between two reports of a device. */
-  everyMs: flag('--every <TIME>', 'time between two reports of a device', duration({ usual: '10s' })),
-  /** The time between two events of a device, if the model has events. */
-  eventEveryMs: flag('--event-every <TIME>', 'time between two events of a device', duration({ usual: '10m' })),
+  /** The interval between reports of a device. */
+  everyMs: flag('--every <TIME>', 'interval between reports of a device', duration({ usual: '10s' })),
+  /** The interval between events of a device, if the model has events. */
+  eventEveryMs: flag('--event-every <TIME>', 'interval between events of a device', duration({ usual: '10m' })),
   /** The quality of service of regular reports and events. All other messages have 1. */
   qos: flag('--qos <N>', 'quality of service of regular reports and events', choice([0, 1], { usual: 0 })),
-  /** Most new connections in a second, also after a failure. */
-  rate: flag('--rate <N>', 'most new connections in a second', count({ usual: 500 })),
-  /** The share of the devices that fail, from 0 to 1. */
+  /** Maximum number of new connections per second, also after a failure. */
+  rate: flag('--rate <N>', 'maximum number of new connections per second', count({ usual: 500 })),
+  /** The fraction of the devices that fail, from 0 to 1. */
   failing: flag(
     '--failing <SHARE>',
-    'share of devices that fail, such as 0.2',
+    'fraction of devices that fail, such as 0.2',
     number({ least: 0, most: 1, usual: 0 }),
   ),
-  /** What the devices of `failing` fail at. */
+  /** The operations that fail on the devices selected by `failing`. */
   fails: flag(
     '--fails <WHAT>',
-    'what they fail at: update, write or command; by default all; can be repeated',
+    'operation that fails: update, write or command; by default all; can be repeated',
     list(choice(['update', 'write', 'command']), { single: true, usual: ['update', 'write', 'command'] }),
   ),
-  /** The version that the devices begin with. */
-  firmware: flag('--firmware <VERSION>', 'version that the devices begin with', text({ usual: '1.0.0' })),
+  /** The initial firmware version. */
+  firmware: flag('--firmware <VERSION>', 'initial firmware version', text({ usual: '1.0.0' })),
   /** The property that has the version. */
   firmwareProperty: flag('--firmware-property <NAME>', 'property that has the version', text({ usual: 'firmware' })),
-  /** `auto` uses HTTP if the order has an address, and else parts by MQTT. `skip` downloads nothing. */
+  /** `auto` uses HTTP if the update order contains a URL, and otherwise downloads in chunks over MQTT. `skip` downloads nothing. */
   download: flag(
     '--download <HOW>',
-    'auto uses HTTP if the order has an address, and else MQTT',
+    'auto uses HTTP if the update order contains a URL, and MQTT otherwise',
     choice(['auto', 'mqtt', 'skip'], { usual: 'auto' }),
   ),
-  /** The size of a part by MQTT. */
-  partBytes: flag('--part <SIZE>', 'size of a part by MQTT', size({ usual: '16KiB', most: '1MiB' })),
+  /** The chunk size for downloads over MQTT. */
+  partBytes: flag('--part <SIZE>', 'chunk size for downloads over MQTT', size({ usual: '16KiB', most: '1MiB' })),
   /** The time that an installation takes. */
   installMs: flag('--install <TIME>', 'time that an installation takes', duration({ least: 0, usual: '2s' })),
-  /** The same seed gives the same values, and the same devices that fail. */
-  seed: flag('--seed <N>', 'gives other values, and other devices that fail', count({ least: 0, usual: 1 })),
+  /** The random seed. The same seed produces the same values and the same failing devices. */
+  seed: flag('--seed <N>', 'random seed for the values and the failing devices', count({ least: 0, usual: 1 })),
 });
 
 /** The options of `simulateDevices`. */
@@ -81,17 +81,17 @@ export const simulationFields = fields({
     { required: true, expected: 'the path of a file, or a model with a name' },
   ),
   ...simulationFlags.shape,
-  /** The ids, in place of `prefix` and `first`. */
+  /** The ids, instead of `prefix` and `first`. */
   devices: list(text(), { least: 1, most: devicesMax }),
-  /** The password of all devices, or a function that gives it for an id. The user is `product/id`. */
+  /** The password of all devices, or a function that returns it for an id. The user is `product/id`. */
   password: either([secret(), callback<(id: string) => string | undefined>()], { expected: 'a text or a function' }),
   /** A device without a password gets one with this secret of its product. */
   productSecret: secret(),
-  /** For `mqtts` and for downloads by HTTPS. */
+  /** TLS options for `mqtts` and HTTPS downloads. */
   tls: clientTls,
-  /** Gives a device values and commands of your own. */
+  /** Supplies custom values and command handlers for a device. */
   behavior: callback<(id: string) => DeviceBehavior>(),
-  /** Hears what each device does. If it throws, all devices stop. */
+  /** Called for everything that a device does. If it throws, all devices stop. */
   onEvent: callback<(id: string, event: SimulatedEvent) => void>(),
 });
 

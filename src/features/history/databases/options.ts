@@ -2,28 +2,28 @@ import type { Resolved } from '../../../config/field.js';
 import { boolean, choice, count, duration, either, fields, lateSecret, size, text } from '../../../config/kinds.js';
 
 const tlsFields = fields({
-  /** The authorities that the certificate of the server must come from, as a PEM text. @defaultValue those of Node.js */
+  /** The trusted CA certificates, in PEM format. @defaultValue the CAs built into Node.js */
   ca: lateSecret(),
-  /** The certificate of the cluster with its chain, as a PEM text. */
+  /** The certificate of the cluster with its chain, in PEM format. */
   cert: lateSecret(),
-  /** The private key of `cert`, as a PEM text. */
+  /** The private key of `cert`, in PEM format. */
   key: lateSecret(),
   /** The passphrase of an encrypted `key`. */
   passphrase: lateSecret(),
-  /** The list of revoked certificates, as a PEM text. */
+  /** The certificate revocation list, in PEM format. */
   crl: lateSecret(),
-  /** The name that the certificate of the server must have. @defaultValue the host */
+  /** The host name to verify in the server's certificate. @defaultValue the host */
   servername: text(),
-  /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+  /** `false` disables certificate verification, so anyone can impersonate the server. @defaultValue true */
   verify: boolean(),
 });
 
 const queueFields = fields({
-  /** The size of the queue. @defaultValue `1GiB` */
+  /** Maximum size of the queue. @defaultValue `1GiB` */
   bytes: size(),
-  /** What happens at this size. @defaultValue `drop-oldest` */
+  /** What happens when the queue is full. @defaultValue `drop-oldest` */
   whenFull: choice(['drop-oldest', 'refuse']),
-  /** Nodes that keep the queue. @defaultValue 1; with the node option `copies`, its value */
+  /** Number of nodes that store the queue. @defaultValue 1; with the node option `copies`, its value */
   copies: count({ most: 3 }),
 });
 
@@ -31,19 +31,19 @@ const queueFields = fields({
 export const databaseFields = fields({
   /** The kind of database. TimescaleDB is `postgresql`. */
   type: choice(['postgresql', 'clickhouse', 'influxdb'], { usual: 'postgresql' }),
-  /** The address with the name of the database, such as `postgresql://db/plant` or `http://clickhouse:8123/plant`. */
+  /** The server URL, including the database name, such as `postgresql://db/plant` or `http://clickhouse:8123/plant`. */
   server: lateSecret({ required: true }),
-  /** The user at the server. */
+  /** The user name for the server. */
   username: lateSecret(),
   /** The password. Without a user it is a token of InfluxDB. */
   password: lateSecret(),
-  /** `true`, or certificates. @defaultValue as the address says */
+  /** `true` to enable TLS, or TLS options. @defaultValue determined by the URL */
   tls: either([boolean(), tlsFields]),
-  /** What the names of its two tables begin with. @defaultValue `history_` and the name of the history */
+  /** The name prefix of the history's two tables. @defaultValue `history_` and the name of the history */
   table: text({ pattern: /^[a-z_][a-z\d_]{0,47}$/, expected: '1 to 48 small letters, digits or "_"' }),
-  /** Longest time for one statement, and for writing one batch. */
+  /** Timeout for one statement, and for writing one batch. */
   sendTimeoutMs: duration({ usual: '30s', least: '1s', most: '1h' }),
-  /** Where reports wait for the database. */
+  /** The queue of reports waiting to be written to the database. */
   queue: queueFields,
 });
 

@@ -6,14 +6,14 @@ export const ruleMetrics = {
    * `in`, `matched`, `filtered`, `throttled`, `held`, `unknown`, `late`, `failed`, `fired`, `published`, `unheard`, `commands`, `answered`, `retried`,
    * `suppressed`, `actionsFailed`, `future`, `behind`, `truncated`, `forgotten`, `reset`, `paused`, `lost`.
    */
-  events: declareCounter<'rule' | 'event'>('scalebus_rule_events_total', 'What a rule did at this node, by event'),
+  events: declareCounter<'rule' | 'event'>('scalebus_rule_events_total', 'Rule activity on this node, by event'),
   keys: declareGauge<'rule'>('scalebus_rule_keys', 'Keys that a rule remembers at this node'),
   alarms: declareGauge<'rule'>('scalebus_rule_alarms', 'Active alarms of a rule that this node owns'),
   pending: declareGauge<'rule'>('scalebus_rule_pending', 'Outputs of a rule whose actions have not ended'),
   /** Only the node with its queue counts them. */
   receiverFailures: declareGauge<'receiver'>(
     'scalebus_receiver_failures',
-    'Failed attempts in a row to send the waiting messages of a receiver',
+    'Consecutive failed attempts to send the waiting messages of a receiver',
   ),
   /** See [the parts](limits.md#memory-of-a-tenants-rules). */
   tenantBytes: declareGauge<'tenant' | 'part'>(

@@ -386,7 +386,7 @@ export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): str
   return findTenant(name) === undefined ? findBusTenant(topic) : undefined;
 }
 
-/** A condition that needs the average of an empty window gives nothing, and that is no mistake of the rule. */
+/** A condition that needs the average of an empty window gives nothing, and that is not a mistake of the rule. */
 function gives(condition: AlarmPlan['raise'], message: RuleMessage, result: boolean): boolean {
   try {
     return condition?.(message) === result;

@@ -22,7 +22,7 @@ const target = {
   label: flag('--label <NAME=VALUE>', 'only those of the devices with this label'),
 };
 const forMs = flag('--for <TIME>', 'how long, such as 2h', duration({ bare: 'refused' }));
-const note = flag('--note <TEXT>', 'why, for the list of mutes');
+const note = flag('--note <TEXT>', 'reason, shown in the list of mutes');
 
 /** What people and tools can ask about maintenance windows. */
 export const muteOperations = [
@@ -49,7 +49,7 @@ export const muteOperations = [
       usage: 'alarm mute',
       flags: fields({
         ...target,
-        from: flag('--from <DATE>', 'when it begins, such as 2030-01-31T22:00:00Z; now unless given'),
+        from: flag('--from <DATE>', 'when it begins, such as 2030-01-31T22:00:00Z; now by default'),
         until: flag('--until <DATE>', 'when it ends'),
         forMs,
         by: flag('--by <NAME>', 'who does it (default: the user of this shell)'),
@@ -67,7 +67,7 @@ export const muteOperations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'end a mute before its time',
+    summary: 'end a mute early',
     input: fields({ id: required('the id of the mute') }),
     wire: unmuteWire,
     tenants: { input: (given, tenant) => ({ ...given, tenant }), output: findOwnMute },
@@ -78,7 +78,7 @@ export const muteOperations = [
     cli: { usage: 'alarm unmute <id>', show: printChange },
   }),
   defineOperation({
-    summary: 'list the present and planned mutes',
+    summary: 'list active and scheduled mutes',
     wire: mutesWire,
     tenants: {
       input: (_given, tenant) => ({ tenant }),

@@ -22,33 +22,33 @@ export const receiverResource = fields({
   mail: fields({
     /** `smtp://HOST:PORT` or `smtps://HOST:PORT`. */
     server: lateSecret({ required: true, expected: 'smtp://HOST:PORT or smtps://HOST:PORT' }),
-    /** The user at the server. */
+    /** The user name for the server. */
     user: lateSecret(),
     /** The password of the user. */
     password: lateSecret(),
     /** The address of the sender. */
     from: having(address, { required: true }),
-    /** One address, or a list of them. */
+    /** The recipient's address, or an array of addresses. */
     to: list(address, { required: true, single: true, least: 1, most: 100 }),
   }),
   /** Posts JSON with the text and the alarms. */
   webhook: fields({
-    /** Where the request goes. */
+    /** The request URL. */
     url,
     /** Headers by name. */
     headers: map(lateSecret(), { most: 20 }),
   }),
-  /** Posts to a channel of Slack. */
+  /** Posts to a Slack channel. */
   slack: fields({
-    /** The address of an incoming webhook. */
+    /** The URL of an incoming webhook. */
     url,
   }),
-  /** Posts a card to a channel or a chat of Microsoft Teams. */
+  /** Posts a card to a Microsoft Teams channel or chat. */
   teams: fields({
-    /** The address of a workflow that takes webhook requests. */
+    /** The URL of a workflow that accepts webhook requests. */
     url,
   }),
-  /** Lets a bot write to a chat of Telegram. */
+  /** Posts to a Telegram chat through a bot. */
   telegram: fields({
     /** The token of the bot. */
     token: lateSecret({ required: true }),
@@ -59,19 +59,22 @@ export const receiverResource = fields({
     /** The server of the Bot API. */
     server: text({ usual: 'https://api.telegram.org', most: 200 }),
   }),
-  /** Lets a custom robot write to a group of DingTalk. */
+  /** Posts to a DingTalk group through a custom robot. */
   dingtalk: fields({
-    /** The address of the robot, with its `access_token`. */
+    /** The URL of the robot, with its `access_token`. */
     url,
     /** The secret that signs each request. It begins with `SEC`. */
     secret: lateSecret(),
   }),
-  /** Lets a robot write to a group of WeCom. */
+  /** Posts to a WeCom group through a robot. */
   wecom: fields({
-    /** The address of the robot, with its `key`. */
+    /** The URL of the robot, with its `key`. */
     url,
   }),
-  /** The receiver gets the alarms that match one of these. With `[]` it gets only the texts of `notify`. @defaultValue all alarms */
+  /**
+   * The receiver gets the alarms that match one of these. With `[]` it gets only the messages of `notify`.
+   * @defaultValue all alarms
+   */
   routes: list(
     fields({
       /** Only alarms with one of these severities. */
@@ -85,25 +88,25 @@ export const receiverResource = fields({
   ),
   /** How long the first change waits for others, which go into the same message. */
   groupWaitMs: duration({ usual: '10s', least: 0, most: '1h' }),
-  /** The least time between two messages about alarms. A new critical alarm does not wait for it after a less urgent message. */
+  /** Minimum interval between messages about alarms. A new critical alarm does not wait for it after a less urgent message. */
   groupIntervalMs: duration({ usual: '1m', least: '6s', most: '1d' }),
-  /** The longest wait for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
+  /** Timeout for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
   timeoutMs: duration({ usual: '10s', most: '25s' }),
-  /** Certificates for the server. With it, mail leaves only with TLS. */
+  /** TLS options for the server. If set, mail is sent only over TLS. */
   tls: fields({
-    /** The authorities that the certificate of the server must come from, as PEM text. @defaultValue those that Node.js trusts */
+    /** The trusted CA certificates, in PEM format. @defaultValue those that Node.js trusts */
     ca: lateSecret(),
-    /** The certificate of this side, with its chain. */
+    /** The client certificate and its chain. */
     cert: lateSecret(),
     /** The private key of `cert`. */
     key: lateSecret(),
     /** The passphrase of `key`. */
     passphrase: lateSecret(),
-    /** The list of revoked certificates, as PEM text. */
+    /** The certificate revocation list, in PEM format. */
     crl: lateSecret(),
-    /** The name that the certificate of the server must have. @defaultValue the host */
+    /** The host name to verify in the server's certificate. @defaultValue the host */
     servername: lateSecret(),
-    /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
+    /** `false` disables certificate verification, so anyone can impersonate the server. @defaultValue true */
     verify: boolean(),
   }),
 });

@@ -22,7 +22,7 @@ export const pastInputs = {
 /** The flags that choose a part of the history. */
 export const pastFlags = {
   to: flag('--to <TIME>', 'with --from: the end, which is not included; now by default'),
-  zone: flag('--zone <NAME>', 'with --from: the time zone of dates that name none; UTC by default'),
+  zone: flag('--zone <NAME>', 'with --from: the time zone of dates that specify none; UTC by default'),
   only: flag('--only <PRODUCT/ID>', 'with --from: only this device; can be repeated', list(anyText, { most: 1000 })),
   rule: flag('--rule <NAME>', 'with --from: the rule, if the file has several'),
 };

@@ -23,7 +23,7 @@ export class History {
     return this.entries.at(-1);
   }
 
-  /** True for the records of a damaged data folder, see `damagedHistory`. */
+  /** True for the records of a damaged data directory, see `damagedHistory`. */
   get isDamaged(): boolean {
     return this.newest?.term.counter === 0;
   }

@@ -30,7 +30,7 @@ export interface RegistryCondition {
   readonly revision: number;
 }
 
-/** Writes or deletes one key. With `session`, the key is deleted when that session ends. Deleting a missing key is no error. */
+/** Writes or deletes one key. With `session`, the key is deleted when that session ends. Deleting a missing key is not an error. */
 export type RegistryWrite =
   | { readonly type: 'put'; readonly path: string; readonly value: string; readonly session?: string }
   | { readonly type: 'delete'; readonly path: string };
@@ -80,7 +80,7 @@ export interface RegistryBackend {
   openSession(sessionMs: number): Promise<{ readonly id: string; readonly sessionMs: number }>;
   /** Resolves with `false` if the session has ended. */
   renewSession(id: string): Promise<boolean>;
-  /** Ends the session and deletes its keys. A session that has ended already is no error. */
+  /** Ends the session and deletes its keys. A session that has ended already is not an error. */
   closeSession(id: string): Promise<void>;
   close(): Promise<void>;
 }

@@ -44,7 +44,7 @@ type Flags = { readonly file?: string; readonly sessionMs?: number };
 type Change = readonly [action: string, subject: string];
 
 const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
-const stale = flag('--stale', 'accept an old answer, which needs no majority', toggle);
+const stale = flag('--stale', 'accept a stale response, which needs no majority', toggle);
 const aboutRevision = 'only if the key has this revision';
 const shownCharacters = 100;
 
@@ -168,11 +168,11 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
     }),
     defineNodeCommand({
       usage: 'registry copy',
-      summary: 'copy all lasting keys to another registry',
+      summary: 'copy all persistent keys to another registry',
       flags: fields({
         from: flag(
           '--from <PLACE>',
-          'a YAML file with a registry block, or HOST:PORT of a voter; the registry of the cluster unless given',
+          'a YAML file with a registry block, or HOST:PORT of a voter; the registry of the cluster by default',
         ),
         to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', place),
         follow: flag('--follow', 'copy later changes too, until Ctrl-C', toggle),
@@ -207,7 +207,7 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
     defineGroup('registry voters', 'show and change the voters'),
     defineNodeCommand({
       usage: 'registry voters status',
-      summary: 'show what each voter does',
+      summary: 'show the state of each voter',
       flags: fields({ file }),
       run: (work, flags) => use(work, flags, (open) => showVoters(work, open)),
     }),

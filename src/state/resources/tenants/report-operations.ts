@@ -13,10 +13,10 @@ import { type TenantWish, tenantWires as wires, type UsageReport } from './tenan
 import { usageToCells } from './usage-days.js';
 
 const name = optional('the name of the tenant; the login of a tenant needs none');
-const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 days before the last one unless given');
-const to = flag('--to <DAY>', 'the last day; today unless given');
+const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 days before the last one by default');
+const to = flag('--to <DAY>', 'the last day; today by default');
 const search = flag('--search <TEXT>', 'a part of user, action, subject or result');
-const limit = flag('--limit <N>', 'most entries, up to 500; 100 unless given', whole);
+const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', whole);
 /** The nodes answer only with what belongs to `name`. */
 const tenants = { input: toOwnWish, output: unchanged, isLocal: true } as const;
 

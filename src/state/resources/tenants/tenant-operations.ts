@@ -7,7 +7,7 @@ import { showCommit, waitFlag } from '../commands/show-commit.js';
 import { type TenantReport, tenantWires as wires } from './tenant-wires.js';
 
 const name = required('the name of the tenant');
-const yes = flag('--yes', 'delete it all for good; without this, nothing is changed', toggle);
+const yes = flag('--yes', 'delete everything permanently; without this, nothing is changed', toggle);
 const view = { right: ['view', 'resources'] } as const;
 const change = { right: ['manage', 'resources'], audit: ['name'] } as const;
 const askAgainMs = 1000;
@@ -45,7 +45,7 @@ export const tenantOperations = [
   }),
   defineOperation({
     ...change,
-    summary: 'let a suspended tenant work again',
+    summary: 'resume a suspended tenant',
     input: fields({ name }),
     wire: wires.resume,
     http: 'POST /api/tenants/resume',
@@ -72,7 +72,7 @@ export const tenantOperations = [
   }),
   defineOperation({
     ...change,
-    summary: 'show all that a tenant has; if confirmed, begin to remove it for good',
+    summary: 'show everything that a tenant owns; if confirmed, start removing it permanently',
     input: fields({ name, yes }),
     wire: wires.remove,
     // The audit log takes only `true` as a yes.
@@ -81,7 +81,7 @@ export const tenantOperations = [
     audit: ['name', ['yes', '(confirmed)', '(only asked)']],
     cli: {
       usage: 'tenant remove <name>',
-      flags: fields({ yes, wait: flag('--wait', 'wait until all is removed, however long a node is away', toggle) }),
+      flags: fields({ yes, wait: flag('--wait', 'wait until all is removed, however long a node is down', toggle) }),
       send: (input) => ({ name: input.name, yes: input.yes }),
       show: showRemoval,
     },

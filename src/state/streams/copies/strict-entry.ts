@@ -70,7 +70,7 @@ export interface Succession {
 export interface Admission {
   /** The number of its term. */
   readonly number: number;
-  /** It goes on without nodes that may have more confirmed records. */
+  /** It continues without nodes that may have more confirmed records. */
   readonly isDoubtful: boolean;
 }
 

@@ -33,7 +33,7 @@ const delimiter = converted(textOrBytes, (given, { value }) => {
 });
 
 const lengthFields = fields({
-  /** Bytes before the field. @defaultValue 0 */
+  /** The offset of the length field, in bytes. @defaultValue 0 */
   at: count({ least: 0, most: 1024, takesNull: true }),
   /** The size of a binary field. */
   bytes: count({ most: 4 }),
@@ -41,7 +41,11 @@ const lengthFields = fields({
   digits: count({ most: 10 }),
   /** The lowest byte comes first. @defaultValue false */
   littleEndian: boolean({ takesNull: true }),
-  /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
+  /**
+   * A correction added to the length: positive for a checksum that the length leaves out; negative if the length counts
+   * the header.
+   * @defaultValue 0
+   */
   adds: count({ least: -1034, most: 65_536, takesNull: true }),
 });
 
@@ -61,7 +65,7 @@ const framingFields = fields({
   measure: callback<NonNullable<Framing['measure']>>(),
   /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
   start: delimiter,
-  /** A larger frame ends the connection. @defaultValue `messageMax` of the listener */
+  /** Maximum frame size. A larger frame closes the connection. @defaultValue `messageMax` of the listener */
   max: size({ most: deviceFrameBytesMax, takesNull: true }),
 });
 

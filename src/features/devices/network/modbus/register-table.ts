@@ -16,23 +16,23 @@ export const registerFields = fields({
   coil: registerAddress,
   /** The address of a discrete input. */
   discrete: registerAddress,
-  /** How the registers are read. @defaultValue 'uint16' */
+  /** The data type of the value. @defaultValue 'uint16' */
   type: choice([...Object.keys(wordCounts), 'text'].filter(isType)),
-  /** How many registers a text has. Each holds two bytes. */
+  /** The number of registers in a string. Each holds two bytes. */
   count: count({ most: 123 }),
-  /** The order of the bytes, with A as the highest. `CDAB` has the low word first. @defaultValue 'ABCD' */
+  /** The byte order, with A as the most significant byte. `CDAB` has the low word first. @defaultValue 'ABCD' */
   order: choice(['ABCD', 'CDAB', 'BADC', 'DCBA']),
   /** The value is `raw * scale + offset`. @defaultValue 1 */
   scale: number({ least: -1e15, most: 1e15 }),
-  /** It is added after `scale`. @defaultValue 0 */
+  /** An offset that is added after scaling. @defaultValue 0 */
   offset: number({ least: -1e15, most: 1e15 }),
-  /** Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a text. */
+  /** Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a string. */
   notAvailable: list(either([number(), text()]), { single: true }),
   /** Only this bit of one register, as a boolean. */
   bit: count({ least: 0, most: 15 }),
   /** The command `write` may change it. @defaultValue false */
   write: boolean(),
-  /** The function that writes it: 6 or 16 for a register, 5 or 15 for a coil. @defaultValue 5 or 6; 16 for several registers */
+  /** The function code for writes: 6 or 16 for a register, 5 or 15 for a coil. @defaultValue 5 or 6; 16 for several registers */
   function: choice([5, 6, 15, 16]),
 });
 
