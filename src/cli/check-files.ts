@@ -161,7 +161,7 @@ async function findType(file: string): Promise<FileType> {
   // A rule always has a name.
   const [best, ...others] = likely.filter((type) => type !== 'rule' || likely.length === 1 || keys.includes('name'));
   if (best !== undefined && others.length === 0) return best;
-  const why = first === undefined ? 'it is empty' : 'its fields do not show what it is for; say it with --as';
+  const why = first === undefined ? 'it is empty' : 'cannot detect the file type; pass it with --as';
   throw new ClusterError('invalid-options', why);
 }
 

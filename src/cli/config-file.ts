@@ -91,7 +91,7 @@ function openFile(file: string): YamlDocument | undefined {
 function readText(path: string): string {
   const content = decodeTextFile(readFileSync(path));
   if (content.kind === 'text') return content.text;
-  throw new Error(`the file ${path} is no text in UTF-8`);
+  throw new Error(`the file ${path} is not UTF-8 text`);
 }
 
 function refusal(file: string, faults: readonly PlacedFault[], cause?: unknown): ClusterError {

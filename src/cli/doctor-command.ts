@@ -116,7 +116,7 @@ async function askConsole(login: Login, terminal: Terminal): Promise<readonly Fi
     return findings.map((finding) => Object.assign(finding, { check: `${finding.check} at ${login.url}` }));
   } catch (error) {
     return [
-      failure(`console ${login.url}`, error, 'use scalebus login with the right to view cluster, or scalebus logout'),
+      failure(`console ${login.url}`, error, 'use scalebus login with permission to view cluster, or scalebus logout'),
     ];
   }
 }

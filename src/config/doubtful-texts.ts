@@ -36,7 +36,7 @@ function findNameDoubt(name: string, { value }: Pair): string | undefined {
   if (value === null && /^\d+$/.test(name)) return loneNumber;
   const isEmpty = value === null || (isScalar(value) && (value.value ?? '') === '');
   return isEmpty && policy.test(name)
-    ? 'this field is empty, so its default holds; give a value, or remove it'
+    ? 'this field is empty, so its default applies; set a value, or remove it'
     : undefined;
 }
 

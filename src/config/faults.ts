@@ -83,7 +83,7 @@ function expectedInRange(form: Extract<Field['form'], { readonly least: number }
   if (kind === 'size') return `a size${range(0, sizeToText)}, in bytes or with a unit such as KiB, MiB or GiB`;
   if (form.kind === 'list') return `a list${range(0, String, ' items')}, each item ${expectedOf(form.item)}`;
   const pattern = form.kind === 'text' && form.pattern !== undefined ? ` that matches ${form.pattern.source}` : '';
-  return `a text${range(1, String, ' characters')}${pattern}`;
+  return `a string${range(1, String, ' characters')}${pattern}`;
 }
 
 /** Whether a value has named fields. */

@@ -51,7 +51,7 @@ function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePref
   if (warn === undefined || variablePrefix !== undefined || typeof value !== 'string') return;
   const [placeholder] = /\$\{[A-Z][A-Z\d_]*\}/.exec(value) ?? [];
   if (placeholder !== undefined) {
-    warn(`${pathToText(path)}: ${placeholder} stays a text, because only secrets take variables`);
+    warn(`${pathToText(path)}: ${placeholder} is not expanded, because only secrets can contain variables`);
   }
 }
 
@@ -167,7 +167,7 @@ function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): 
     return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];
   }
   const wrong = { ...reading, path: [...reading.path, other ?? key] };
-  report(wrong, 'give a text, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
+  report(wrong, 'give a string, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
   return [];
 }
 
@@ -184,7 +184,7 @@ function joinParts({ traits }: Field, parts: LateSecret, options: ReadOptions): 
 function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): string {
   if (typeof part === 'string') return part;
   if (part.source === 'file') {
-    if (readFile === undefined) throw new Error('give a text, { env: NAME } or !file PATH');
+    if (readFile === undefined) throw new Error('give a string, { env: NAME } or !file PATH');
     return withoutLineEnd(readFile(part.name));
   }
   if (variables === undefined) return standIn;

@@ -70,7 +70,7 @@ export function readValue(field: Field, reading: Reading): unknown {
 function readForm(field: Field, reading: Reading): unknown {
   const { form } = field;
   if (reading.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isData(field)) {
-    return report(reading, 'only a program can give this, not a file', 'type');
+    return report(reading, 'this can only be set in code, not in a file', 'type');
   }
   if (form.kind === 'lazy') return readValue(form.get(), reading);
   if (form.kind === 'group') return readGroup(field, form.shape, reading);
@@ -228,7 +228,7 @@ function unknownFault(shape: Shape, key: string, { value, path, options }: Readi
   // In both cases YAML has made a name of a value, which may be a secret.
   if (key.includes(':')) return fault(`${within}a colon needs a space after it`);
   if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
-    return fault(`${within}a field has an unknown name and no value; put a text with a comma in quotes, or ${todo}`);
+    return fault(`${within}a field has an unknown name and no value; put a string with a comma in quotes, or ${todo}`);
   }
   const shown = key.slice(0, 80);
   if (options.of !== undefined) return fault(`${owner || options.of} takes no option ${shown}; ${todo}`);

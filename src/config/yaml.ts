@@ -92,7 +92,7 @@ export async function withYaml<Result>(
   if (isShort && options.limits === undefined) return use();
   const line = queues.get(clock) ?? {
     queue: new SliceQueue(clock),
-    backlog: new Backlog('too many texts wait to be checked: try again when those are done'),
+    backlog: new Backlog('too many documents are waiting to be checked: try again when those are done'),
   };
   queues.set(clock, line);
   const release = options.limits === undefined ? undefined : line.backlog.add('', text.length, waitingLengthMax);
@@ -194,7 +194,7 @@ export class YamlDocument {
     if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
     if (fault === undefined) return undefined;
     const isPlaceholder = this.text.startsWith('${', fault.offset - 1);
-    const message = isPlaceholder ? 'inside { } or [ ], a text with ${NAME} needs quotes' : fault.message;
+    const message = isPlaceholder ? 'inside { } or [ ], a string with ${NAME} needs quotes' : fault.message;
     return { ...this.placeAt(fault.offset), message };
   }
 
@@ -286,7 +286,7 @@ interface Fault {
   readonly message: string;
 }
 
-const quotesHint = 'put a text in single quotes if it begins with a sign such as *, &, !, | or >';
+const quotesHint = 'put a string in single quotes if it begins with a sign such as *, &, !, | or >';
 
 function toFault(error: YAMLError | undefined): Fault | undefined {
   if (error === undefined) return undefined;

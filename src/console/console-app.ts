@@ -169,7 +169,7 @@ export class ConsoleApp {
     const found = findRoute(routes, method, path);
     if ('methods' in found) {
       const allowed = found.methods.join(', ');
-      if (allowed === '') return refusal(404, `there is no ${path}; /api/openapi.json lists all addresses`);
+      if (allowed === '') return refusal(404, `there is no ${path}; /api/openapi.json lists all endpoints`);
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
     return this.#runCounted(found, request, caller);

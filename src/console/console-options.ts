@@ -8,7 +8,7 @@ import type { ConsoleAuthenticate } from './access/request-guard.js';
 import { oidcFields } from './access/oidc-options.js';
 import { proxiesField } from '../io/transport/proxies-field.js';
 
-const expected = 'a password as a text';
+const expected = 'a password as a string';
 
 const account = fields({
   /** The password of the user. */

@@ -168,6 +168,6 @@ function checkListen(node: ClusterNode, options: ConsoleOptions): Address {
   if (isLoopbackHost(address.host) || hasLogin(options, node.parts.access)) return address;
   throw new ClusterError(
     'insecure-address',
-    `other machines can reach ${text}, and everybody there could use the console: give an account the right view, or give users, or a loopback address`,
+    `other machines can reach ${text}, and everybody there could use the console: give an account the view permission, or give users, or a loopback address`,
   );
 }

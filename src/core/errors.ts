@@ -164,7 +164,7 @@ export function errorText(thrown: unknown): string {
     return String(thrown);
   } catch {
     // An object without `toString`, such as one without a prototype.
-    return 'something without a text was thrown';
+    return 'a value without a message was thrown';
   }
 }
 

@@ -75,12 +75,12 @@ export function checkObject(option: string, todo: string, value: unknown): void 
 /** Returns what is wrong with a value that should be an object of texts. */
 export function findTextsFault(option: string, texts: unknown): ClusterError | undefined {
   if (typeof texts !== 'object' || texts === null || Array.isArray(texts)) {
-    return optionError(option, 'give an object of texts', texts);
+    return optionError(option, 'give an object of strings', texts);
   }
   for (const name in texts) {
     const value: unknown = Reflect.get(texts, name);
     if (typeof value === 'string') continue;
-    return optionError(`${option}.${name}`, 'give a text', value);
+    return optionError(`${option}.${name}`, 'give a string', value);
   }
   return undefined;
 }

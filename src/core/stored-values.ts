@@ -6,7 +6,10 @@ import { isWellFormed, utf8Length } from './text.js';
 /** Throws `invalid-value` unless a name or key of a program stays the same when it is stored. */
 export function checkName(what: string, name: unknown, bytesMax: number): void {
   if (typeof name === 'string' && name !== '' && utf8Length(name) <= bytesMax && isWellFormed(name)) return;
-  throw new ClusterError('invalid-value', `${what}: give a text of 1 to ${bytesMax} bytes, not ${describeGiven(name)}`);
+  throw new ClusterError(
+    'invalid-value',
+    `${what}: give a string of 1 to ${bytesMax} bytes, not ${describeGiven(name)}`,
+  );
 }
 
 /** Returns a value as JSON. Throws `invalid-value` if JSON would change it, and `too-large`. */

@@ -311,7 +311,7 @@ export function segmentToText(segment: string): string {
 /** A program in JavaScript may give anything. */
 function assertText(what: string, given: unknown): void {
   if (typeof given !== 'string') {
-    throw new ClusterError('invalid-topic', `${what} must be a text, not ${describeGiven(given)}`);
+    throw new ClusterError('invalid-topic', `${what} must be a string, not ${describeGiven(given)}`);
   }
 }
 

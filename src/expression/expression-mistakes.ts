@@ -17,7 +17,7 @@ export function explainMistake(text: string, error: TypeCheckResult['error'], na
   if (ofFacts !== undefined) return ofFacts;
   if (code === 'unknown_variable') return nameMistake(text, offset, summary, names);
   if (code === 'no_such_overload' && /string \+|\+ string/.test(summary)) {
-    return { offset, expected: 'string(…) around a number that is added to a text', found: summary };
+    return { offset, expected: 'string(…) around a number that is added to a string', found: summary };
   }
   if (code === 'no_matching_overload') {
     return { offset, expected: functionHint(summary), found: summary.replace(/^found /, '') };
@@ -35,7 +35,7 @@ export function repairSpaces(text: string): string {
 /** A hint for an error that depends on the values of a message. */
 export function runtimeHint(why: string, value?: unknown): string {
   if (/no such overload: (string \+|[\w<>.]+ \+ (dyn<)?string)/.test(why)) return '; write string(…) around the number';
-  if (textWithNumber.test(why)) return '; one side is a text: write double(…) around it if it holds a number';
+  if (textWithNumber.test(why)) return '; one side is a string: write double(…) around it if it holds a number';
   if (value instanceof Uint8Array) return '; the value is bytes: read it with json(value) or string(value)';
   return why.startsWith('No such key') ? '; ask with has(…) first if it may be missing' : '';
 }
@@ -48,7 +48,7 @@ export function findDate(text: string): Mistake | undefined {
   const match = /(?<![\w.-])\d{4}-\d\d-\d\d(?![\d.])/.exec(withoutTexts(text));
   if (match === null) return undefined;
   const [date] = match;
-  const expected = `a date as timestamp("${date}T00:00:00Z"), or as a text with quotes of its own: '"${date}"'`;
+  const expected = `a date as timestamp("${date}T00:00:00Z"), or as a string with quotes of its own: '"${date}"'`;
   return { offset: match.index, expected, found: date };
 }
 
@@ -72,7 +72,7 @@ function nameMistake(text: string, offset: number, summary: string, names: reado
   if (literals.has(lower)) return { offset, expected: lower, found: name };
   return {
     offset,
-    expected: `one of ${names.join(', ')} (a text is written with quotes of its own: '"text"')`,
+    expected: `one of ${names.join(', ')} (a string is written with quotes of its own: '"text"')`,
     found: summary,
   };
 }
@@ -94,7 +94,7 @@ function findHabit(text: string, offset: number): Mistake | undefined {
   }
   // Two words side by side are a sentence, not an expression.
   const isSentence = /^[\p{L}\d][\p{L}\d .,°%!?'-]*$/u.test(text) && /\p{L}/u.test(text) && text.includes(' ');
-  return isSentence ? { offset: 0, expected: `a text in quotes of its own: '"${text}"'`, found: text } : undefined;
+  return isSentence ? { offset: 0, expected: `a string in quotes of its own: '"${text}"'`, found: text } : undefined;
 }
 
 /** Characters that no expression has outside of its texts. */
@@ -106,7 +106,7 @@ function findForeign(text: string, offset: number): Mistake | undefined {
   if (/[“”„«»‘’]/.test(found)) return { offset: at, expected: `straight quotes: " or '`, found };
   const usual = found.normalize('NFKC');
   if (usual !== found && /^[\u0020-\u007e]$/.test(usual)) return { offset: at, expected: usual, found };
-  return { offset: 0, expected: `a text in quotes of its own: '"${text}"'`, found: text };
+  return { offset: 0, expected: `a string in quotes of its own: '"${text}"'`, found: text };
 }
 
 const habits: readonly (readonly [RegExp, string])[] = [

@@ -36,6 +36,6 @@ const mixedPairs = [
 ] as const;
 
 function toNumber(value: unknown): number {
-  if (typeof value === 'string' && !isLongInteger(value)) throw new TypeError('a text is no number');
+  if (typeof value === 'string' && !isLongInteger(value)) throw new TypeError('a string is not a number');
   return Number(value);
 }

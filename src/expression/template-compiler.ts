@@ -72,6 +72,6 @@ function toText(piece: Exclude<Piece, string>, message: RuleMessage): string {
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   throw new ClusterError(
     'handler-failed',
-    `{${piece.text}} gives ${value === null ? 'null' : typeof value}, not a text or number`,
+    `{${piece.text}} gives ${value === null ? 'null' : typeof value}, not a string or number`,
   );
 }

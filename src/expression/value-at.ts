@@ -2,7 +2,7 @@ import { isMap } from '../core/data.js';
 
 /** The value at a path such as `ENERGY.Power.0`, or `null` if there is none. A name may have dots of its own. */
 export function valueAt(value: unknown, path: unknown): unknown {
-  if (typeof path !== 'string') throw new Error('valueAt needs a path as a text, such as "ENERGY.Power"');
+  if (typeof path !== 'string') throw new Error('valueAt needs a path as a string, such as "ENERGY.Power"');
   let inner = value;
   for (let rest = path; ;) {
     const whole = fieldOf(inner, rest);

@@ -18,7 +18,7 @@ export function checkRestoredLabel(state: StateStore | undefined, given: string)
   const stored = state?.table(table).get('label');
   const label = stored === undefined ? given : bytesToText(stored);
   if (label === given) return;
-  const text = `this data folder is a restored copy, which must not join its original: give all its nodes the option label: ${label}`;
+  const text = `this data directory is a restored copy, which must not join its original: give all its nodes the option label: ${label}`;
   throw new ClusterError('invalid-options', text);
 }
 

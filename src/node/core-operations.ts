@@ -15,7 +15,7 @@ export const coreOperations = defineFeature({ name: 'core operations', onLinked:
 
 function serve(node: FeatureHost): void {
   const refuse = (): never => {
-    const text = `${node.name} runs 'scalebus/core', which has no registry and no data folder: ask another node`;
+    const text = `${node.name} runs 'scalebus/core', which has no registry and no data directory: ask another node`;
     throw new ClusterError('not-found', text);
   };
   const handlers: ServiceHandlers<OperationsMethods> = {

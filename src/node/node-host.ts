@@ -398,7 +398,7 @@ type Advice = Readonly<Partial<Record<ErrorCode, string>>>;
 
 /** Who has given no name does not expect that it is taken. */
 const folderAdvice: Advice = {
-  'name-taken': 'A node without a given name takes the one in its data folder, also if that folder is a copy',
+  'name-taken': 'A node without a given name takes the one in its data directory, also if that directory is a copy',
 };
 
 /** A reload runs the old and the new worker side by side, so the number of the instance is no remedy. */
@@ -406,7 +406,7 @@ const workerAdvice: Advice = {
   'name-taken': 'Each worker of PM2 or node:cluster is a node: leave out the option name, or add process.pid to it',
   'address-in-use':
     'Each worker of PM2 or node:cluster is a node: leave out the option port, and give the profile several ports, as in { ...lan(), ports: local().ports }',
-  'in-use': 'Workers of PM2 or node:cluster cannot share a data folder: use runProcesses, in the fork mode of PM2',
+  'in-use': 'Workers of PM2 or node:cluster cannot share a data directory: use runProcesses, in the fork mode of PM2',
 };
 
 function withAdvice(error: unknown, byCode: Advice): unknown {

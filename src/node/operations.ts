@@ -127,7 +127,7 @@ export const operations = [
     summary: 'publish an event and report who receives it',
     input: fields({
       ...event,
-      headers: optional('texts that travel with it', unchecked<Readonly<Record<string, string>>>()),
+      headers: optional('string headers that are sent with it', unchecked<Readonly<Record<string, string>>>()),
       key: optional('events of one key stay in order'),
     }),
     wire: nodeWires.publish,

@@ -178,7 +178,7 @@ describe('command line', () => {
     assert.deepEqual(terminal.notes, [
       'scalebus: [invalid-options] --key has 6 characters; expected at least 16',
       'scalebus: [invalid-options] SCALEBUS_KEY has 7 characters; expected at least 16',
-      'scalebus: [invalid-options] SCALEBUS_KEY: give 32 bytes, or a text of at least 16 characters, not 7 characters',
+      'scalebus: [invalid-options] SCALEBUS_KEY: give 32 bytes, or a string of at least 16 characters, not 7 characters',
     ]);
     assert.deepEqual(connects, []);
   });

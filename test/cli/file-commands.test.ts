@@ -116,7 +116,7 @@ describe('scalebus check', () => {
   });
 
   it('says that only a program can give a logger', async () => {
-    assert.match((await check({ 'a.yaml': 'logger: false' })).text, /logger: only a program can give this/);
+    assert.match((await check({ 'a.yaml': 'logger: false' })).text, /logger: this can only be set in code/);
   });
 
   it('checks the files that a config file names @slow', async () => {

@@ -137,7 +137,7 @@ describe('values on the command line', () => {
       );
     }
     assert.equal(notes.length, 1);
-    assert.match(notes.join(), /^the value is sent as a text, because it is not valid JSON: /);
+    assert.match(notes.join(), /^the value is sent as a string, because it is not valid JSON: /);
   });
 
   it('are pairs of NAME=VALUE where a command needs pairs', () => {

@@ -280,7 +280,7 @@ describe('node configuration', () => {
   it('warns of an empty file, and of a placeholder that stays a text', () => {
     const warningsOf = (text: string): string => resolveNodeConfig({ config: write(text) }, { A: 'a' }).warnings.join();
     for (const text of ['', '# nothing yet\n', '---\n', '{}']) assert.match(warningsOf(text), /node\.yaml is empty/);
-    assert.match(warningsOf('label: ${A}'), /node\.yaml: label: \$\{A\} stays a text/);
+    assert.match(warningsOf('label: ${A}'), /node\.yaml: label: \$\{A\} is not expanded/);
   });
 
   it('takes every option of createNode that is data', () => {
@@ -386,16 +386,16 @@ describe('node configuration', () => {
   });
 
   const wrongFiles: readonly (readonly [string, RegExp])[] = [
-    ['key: *a-long-generated-key', /node\.yaml:1:6: YAML finds no value here; put a text in single quotes/],
+    ['key: *a-long-generated-key', /node\.yaml:1:6: YAML finds no value here; put a string in single quotes/],
     ['httpUsers: { anna: !password }', /YAML finds no value here/],
     ['httpUsers: { anna: &password }', /YAML finds no value here/],
     ['roles: &all { hall: *all }', /YAML finds no value here/],
     ['nmae: x', /1:1: nmae: there is no such field; did you mean name/],
-    ['name: [5]', /name: give a text/],
-    ['name:', /name: give a text, not nothing/],
-    ['seeds: a:1', /seeds: give a list of texts/],
+    ['name: [5]', /name: give a string/],
+    ['name:', /name: give a string, not nothing/],
+    ['seeds: a:1', /seeds: give an array of strings/],
     ['rules: [[1]]', /rules\[0\]: give a path/],
-    ['tags: [zone]', /tags: give an object of texts/],
+    ['tags: [zone]', /tags: give an object of strings/],
     ['insecure: "yes"', /insecure: give true or false/],
     ['listen: nowhere', /listen: give host:port.+ not 'nowhere'/],
     ['mqtt: ":1883"', /mqtt is ":1883"; expected HOST:PORT/],

@@ -43,7 +43,7 @@ describe('a doubtful text', () => {
 
   it('is a policy without a value', () => {
     for (const line of ['ifInvalid:', 'if_unknown: ""', 'ifUnreachable: # refuse']) {
-      assert.match(doubtsOf(line).join(), /^a.yaml:1:1: this field is empty, so its default holds/, line);
+      assert.match(doubtsOf(line).join(), /^a.yaml:1:1: this field is empty, so its default applies/, line);
     }
     assert.deepEqual(doubtsOf('ifInvalid: refuse\ntitle:\nifIndex:'), []);
   });

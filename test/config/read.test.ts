@@ -158,8 +158,8 @@ describe('declared options in files', () => {
       '1:8: slots: give a whole number from 1 to 16384, not 0',
       '4:5: logins[0].fiel: there is no such field; did you mean file? Or give file',
       '3:5: logins[0].file: it is missing; give a path',
-      '5:7: hook: only a program can give this, not a file',
-      '6:7: label: give a text, not nothing',
+      '5:7: hook: this can only be set in code, not in a file',
+      '6:7: label: give a string, not nothing',
     ]);
   });
 

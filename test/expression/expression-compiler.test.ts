@@ -161,7 +161,7 @@ describe('a template', () => {
   });
 
   it('fails when an expression gives no text', () => {
-    assert.throws(() => topicOf('/a/{value.deep}'), /\{value.deep\} gives object, not a text or number/);
+    assert.throws(() => topicOf('/a/{value.deep}'), /\{value.deep\} gives object, not a string or number/);
     assert.throws(() => topicOf('/a/{value.deep.a}'), /gives null/);
   });
 });

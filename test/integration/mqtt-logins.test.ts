@@ -354,7 +354,7 @@ describe('the logins of an MQTT broker', function logins() {
       [{ listen: 'ws://0.0.0.0:0', logins: [] }, /other machines can reach/],
       [{ listen: { url: '127.0.0.1:0', proxyProtocol: ['127.0.0.1'] } }, /other machines can reach/],
       [{ tls: { cert: 'a', key: 'b' } }, /no listener uses it/],
-      [{ logins: [{ kind: 'jwt', secret: '' }] }, /secret: give a text/],
+      [{ logins: [{ kind: 'jwt', secret: '' }] }, /secret: give a string/],
       [{ logins: [{ kind: 'jwt', secret: 'a', audiense: 'b' }] }, /audiense/],
     ];
     for (const [options, message] of mistakes) assert.throws(() => createMqttBroker(node, options), message);

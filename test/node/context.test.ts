@@ -49,7 +49,7 @@ describe('the context', () => {
   it('is off without the option, and says how to switch it on', async () => {
     await start({});
     assert.equal(await cluster.settle((await serve(() => one.context.current() === undefined))()), true);
-    assert.throws(() => one.context.run(acme, String), /give createNode the option context/);
+    assert.throws(() => one.context.run(acme, String), /pass the option context to createNode/);
   });
 
   it('merges, removes and limits meta', async () => {

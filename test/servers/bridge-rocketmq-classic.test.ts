@@ -92,7 +92,7 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
     const fields = forwardTo(await server.createTopic());
     const cases = [
       [{ tls: true }, /certificate/],
-      [{ server: `rocketmq-namesrv://127.0.0.1:${server.brokerPort}` }, /is no name server/],
+      [{ server: `rocketmq-namesrv://127.0.0.1:${server.brokerPort}` }, /is not a name server/],
       [forwardTo('missing'), /has no topic missing: create it/],
       [{ password: 'expired' }, /check signature failed/],
     ] as const;

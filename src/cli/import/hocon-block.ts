@@ -24,7 +24,7 @@ export class HoconBlock {
   /** An empty text counts as missing. */
   text(name: string): string | undefined {
     const content = this.#take(name)?.content;
-    if (typeof content === 'object') throw this.fault(name, 'a text');
+    if (typeof content === 'object') throw this.fault(name, 'a string');
     return content === '' ? undefined : content;
   }
 
@@ -53,7 +53,7 @@ export class HoconBlock {
   /** One text, or a list of them. */
   texts(name: string): readonly string[] {
     return this.#items(name).map(({ content }) => {
-      if (typeof content !== 'string') throw this.fault(name, 'a list of texts');
+      if (typeof content !== 'string') throw this.fault(name, 'an array of strings');
       return content;
     });
   }

@@ -87,7 +87,7 @@ class HoconReader {
     if (text === undefined) throw this.#fault('a value');
     this.#at = start + text.length;
     if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#fault('quotes around a topic with #');
-    if (/\s=|\s\w+=/.test(text)) throw this.#fault('a comma between two settings, or quotes around a text with =');
+    if (/\s=|\s\w+=/.test(text)) throw this.#fault('a comma between two settings, or quotes around a string with =');
     return text.trim();
   }
 

@@ -18,7 +18,10 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   [/(?:^|\.)include$/, 'import that file by itself'],
   [/^(?!bridges\.mqtt\.)/, 'only MQTT bridges are converted'],
   [/\.quic_\w+$/, 'Node.js has no QUIC'],
-  [/\.(?:cache|max_send_queue_len)$/, 'the queue is in the data folder; its limits are queue.bytes and queue.messages'],
+  [
+    /\.(?:cache|max_send_queue_len)$/,
+    'the queue is in the data directory; its limits are queue.bytes and queue.messages',
+  ],
   [/\.max_recv_queue_len$/, 'the server is slowed down instead'],
   [/\.max_parallel_processes$/, 'see parts'],
   [/\.(?:resend_\w+|retry_qos_0)$/, 'all messages are queued, and go again at each new connection'],
@@ -40,7 +43,8 @@ function convert(source: SourceFile): Imported {
     const name = drawName(given || 'bridge', names);
     return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
   });
-  if (bridges.length > 0) notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data folder');
+  if (bridges.length > 0)
+    notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data directory');
   const leftOut = top.listLeftOut(
     (option) => reasons.find(([pattern]) => pattern.test(option))?.[1] ?? 'a bridge has no such setting',
   );
@@ -70,7 +74,7 @@ interface Target {
 function convertBridge(block: HoconBlock, target: Target): object | undefined {
   const { name, note } = target;
   if (block.flag('enable') === false) {
-    block.leaveOutAll('enable', 'its bridge is switched off');
+    block.leaveOutAll('enable', 'its bridge is disabled');
     return undefined;
   }
   // Older files have the settings of the connection in a block of their own.

@@ -87,7 +87,7 @@ export class ConsoleClient {
     const { statusCode: status, headers } = response;
     const body = await text(response);
     if (headers['content-type']?.includes('json') !== true) {
-      throw new ClusterError('unavailable', `${this.#url} is no console: it answers with status ${status}`);
+      throw new ClusterError('unavailable', `${this.#url} is not a console: it responds with status ${status}`);
     }
     const value: unknown = JSON.parse(body);
     if (status === 200) return value;

@@ -77,7 +77,7 @@ function adviseOnDataKey(folder: string): readonly string[] {
   if (readdirSync(data).every((name) => name.startsWith('.'))) return [];
   return [
     `${layout.data}/ has stored data. The new data key cannot open the secrets in it, so its resources will not run.`,
-    `Put the old ${key} back. If it is lost, delete ${layout.data}/ to start empty, which gives up all stored data.`,
+    `Put the old ${key} back. If it is lost, delete ${layout.data}/ to start empty, which discards all stored data.`,
   ];
 }
 
@@ -118,7 +118,7 @@ function parseManifest(text: string): Readonly<Record<string, unknown>> {
   try {
     manifest = JSON.parse(text);
   } catch (cause) {
-    throw new ClusterError('invalid-options', `package.json is no JSON: ${errorText(cause)}`, { cause });
+    throw new ClusterError('invalid-options', `package.json is not valid JSON: ${errorText(cause)}`, { cause });
   }
   if (isRecord(manifest)) return manifest;
   throw new ClusterError('invalid-options', 'package.json has no object: correct it or delete it');

@@ -114,7 +114,7 @@ export class SocketLink {
         receiver?.fail(new ClusterError(error.code, error.message, error));
       } else receiver?.take(message);
     } catch (cause) {
-      this.end(new ClusterError('protocol', 'the other side is no console of scalebus', { cause }));
+      this.end(new ClusterError('protocol', 'the other side is not a scalebus console', { cause }));
     }
   }
 

@@ -13,7 +13,7 @@ interface Subject {
 }
 
 const advice =
-  "if it is only for HTTP, let it pass when getType() is 'rpc', or give ScalebusModule the option enhancers: false, which turns all enhancers of all handlers off";
+  "if it is only for HTTP, let it pass when getType() is 'rpc', or give ScalebusModule the option enhancers: false, which disables all enhancers of all handlers";
 
 /** Tells a program whose enhancers may be written only for HTTP what it can do. It warns at most once for its handler. */
 export class EnhancerHints {

@@ -9,12 +9,12 @@ export interface KeySources {
 
 /** The key of a cluster or an account. */
 export const keyField = converted(
-  either([secret({ least: 0 }), bytes()], { expected: 'a text, or 32 bytes' }),
+  either([secret({ least: 0 }), bytes()], { expected: 'a string, or 32 bytes' }),
   (key) => {
     const isText = typeof key === 'string';
     if (isText ? key.length >= 16 : key.length === 32) return key;
     throw new Error(
-      `give 32 bytes, or a text of at least 16 characters, not ${key.length} ${isText ? 'characters' : 'bytes'}`,
+      `give 32 bytes, or a string of at least 16 characters, not ${key.length} ${isText ? 'characters' : 'bytes'}`,
     );
   },
 );

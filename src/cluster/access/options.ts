@@ -9,7 +9,7 @@ import { adminAreas, type FixedAccess, programRights, type Rights } from './api.
 import { keyField, type KeySources, resolveKey } from './node-key.js';
 import { mergeQuotas, quotaFields } from './quota-fields.js';
 
-const names = list(text({ least: 0 }), { expected: "a list of texts, such as ['*']" });
+const names = list(text({ least: 0 }), { expected: "an array of strings, such as ['*']" });
 const areas = converted(names, (given) => {
   const unknown = given.find((name) => name !== '*' && !adminAreas.some((area) => area === name));
   if (unknown === undefined) return given;
@@ -83,7 +83,7 @@ export const accountFields = fields({
   /** The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters, or an scrypt hash. */
   password: secret({ least: passwordLengthMin }),
   /** Names of roles. */
-  roles: having(names, { expected: "a list of texts, such as ['hall']" }),
+  roles: having(names, { expected: "an array of strings, such as ['hall']" }),
   /**
    * A prefix for the topics of an edge's events, records and commands, such as `/hall1`. Permissions refer to topics
    * without the prefix.
@@ -97,7 +97,7 @@ export const accessFields = fields({
    * The accounts of edges and console users. Each has a key and, optionally, permissions. An edge without permissions
    * only sends what the streams of this cluster collect. The name `hub` is reserved.
    */
-  accounts: map(either([keyField, accountFields], { expected: 'a key, or an object of key and rights' }), {
+  accounts: map(either([keyField, accountFields], { expected: 'a key, or an object of key and permissions' }), {
     expected: "an object of names and keys, such as { edge1: 'a long secret text' }",
     flag: '--account <NAME=KEY>',
     variable: 'SCALEBUS_ACCOUNTS',

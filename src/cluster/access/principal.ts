@@ -137,13 +137,13 @@ export class Principal {
 
   #refuse(right: Right, name: string, isMakerAllowed = false): ClusterError {
     const token = this.#token;
-    const lack = `lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
+    const lack = `lacks the permission ${right} for ${JSON.stringify(name.slice(0, 200))}`;
     let text = `${this.name} ${lack}`;
     if (token !== undefined && isMakerAllowed) {
       text =
         token.hasExpired() || this.revoked.cancelled
           ? `the API token ${token.id} has expired or was revoked: use a new one`
-          : `the API token ${token.id} ${lack}, although ${this.name} has it: make a token with this right`;
+          : `the API token ${token.id} ${lack}, although ${this.name} has it: create a token with this permission`;
     }
     return new ClusterError('unauthorized', text, { ran: false });
   }

@@ -23,7 +23,7 @@ export const tenantFields = fields({
       pattern: /^(?:https?|smtps?):\/\/[a-z\d.:[\]-]+$/,
       expected: 'a scheme and a host in small letters, perhaps with a port, such as https://hooks.example.com',
     }),
-    { expected: "a list of texts, such as ['https://hooks.example.com']" },
+    { expected: "an array of strings, such as ['https://hooks.example.com']" },
   ),
   /**
    * Whether the tenant's devices can also use the broker's profiles and the ThingsBoard protocol. Otherwise their

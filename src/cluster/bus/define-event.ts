@@ -217,7 +217,7 @@ const declaredMax = 1000;
 function toSegment(names: object, name: string): string {
   const value: unknown = Reflect.get(names, name);
   if (typeof value === 'string') return topicSegment(value);
-  throw new ClusterError('invalid-topic', `give a text for {${name}}, not ${describeGiven(value)}`);
+  throw new ClusterError('invalid-topic', `give a string for {${name}}, not ${describeGiven(value)}`);
 }
 
 /** A stream gives no captures. */

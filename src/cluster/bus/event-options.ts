@@ -19,7 +19,7 @@ export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: Publish
 }
 
 function checkKey(key: string): void {
-  if (typeof key !== 'string') throw optionError('key', 'give a text', key);
+  if (typeof key !== 'string') throw optionError('key', 'give a string', key);
   if (!isWithin(key)) throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
 }
 
@@ -30,7 +30,7 @@ function isWithin(text: string): boolean {
 
 function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
-    throw optionError('headers', 'give an object of texts', headers);
+    throw optionError('headers', 'give an object of strings', headers);
   }
   if (headers[bypassHeader] !== undefined) {
     throw optionError('headers', 'give no header that the bus uses itself', bypassHeader);
@@ -44,7 +44,7 @@ export function checkHeaderTexts(headers: Readonly<Record<string, string>>): voi
   let bytes = 0;
   for (const name of Object.keys(headers)) {
     const text = headers[name];
-    if (typeof text !== 'string') throw optionError(`headers.${name}`, 'give a text', text);
+    if (typeof text !== 'string') throw optionError(`headers.${name}`, 'give a string', text);
     count += 1;
     bytes += utf8Length(name) + utf8Length(text);
   }

@@ -223,7 +223,7 @@ function resolveGroup(group: SubscribeOptions['group']): ResolvedSubscribeOption
 
 function resolveName(option: string, name: string): string {
   if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax) return name;
-  throw optionError(option, `give a text of 1 to ${nameLengthMax} characters`, name);
+  throw optionError(option, `give a string of 1 to ${nameLengthMax} characters`, name);
 }
 
 function fail(option: string, why: string): never {

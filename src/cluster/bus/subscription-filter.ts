@@ -43,7 +43,7 @@ function checkOnly(only: OnlyValues): void {
   }
   const values: unknown = only.values;
   const isSet = typeof values === 'object' && values !== null && 'has' in values && Symbol.iterator in values;
-  if (!isSet) throw optionError('only.values', 'give a Set of texts', values);
+  if (!isSet) throw optionError('only.values', 'give a Set of strings', values);
 }
 
 const onlyNames: ReadonlySet<string> = new Set(['capture', 'values']);

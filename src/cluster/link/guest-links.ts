@@ -151,9 +151,9 @@ export class GuestLinks implements Links {
 }
 
 const strangeAnswers = {
-  'no-node': 'is no scalebus node',
+  'no-node': 'is not a scalebus node',
   silent: 'does not answer',
-  reset: 'is no scalebus node, or one that is full or stopping',
+  reset: 'is not a scalebus node, or one that is full or stopping',
 } as const;
 
 function stoppedError(): ClusterError {

@@ -121,4 +121,4 @@ export class LinklessWatch {
 }
 
 const linklessText =
-  'this node gets gossip but has no link to a member, so it lets the others go on without it: check the network and the firewall for TCP';
+  'this node gets gossip but has no link to a member, so it lets the others continue without it: check the network and the firewall for TCP';

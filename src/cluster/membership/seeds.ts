@@ -111,7 +111,7 @@ async function callSource(source: () => Promise<unknown>): Promise<readonly stri
   const given = await source();
   const texts: unknown[] = Array.isArray(given) ? given : [given];
   if (texts.every((text) => typeof text === 'string')) return texts;
-  throw new ClusterError('invalid-options', 'the function for seeds returned something else than texts');
+  throw new ClusterError('invalid-options', 'the seeds function returned something other than strings');
 }
 
 function withoutPrefix(text: string): string {

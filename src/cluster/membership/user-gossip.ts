@@ -53,7 +53,7 @@ export class UserGossip implements Gossip {
 }
 
 function checkMessage(topic: unknown, bytes: unknown): void {
-  if (typeof topic !== 'string') throw optionError('the topic', 'give a text', topic);
+  if (typeof topic !== 'string') throw optionError('the topic', 'give a string', topic);
   if (!isBytes(bytes)) throw optionError('the message', 'give a Uint8Array', bytes);
 }
 

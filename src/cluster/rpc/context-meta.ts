@@ -39,7 +39,7 @@ function isTexts(value: unknown): value is Texts {
 
 /** Throws `invalid-options` or `too-large`. */
 export function mergeMeta(outer: Texts, added: NonNullable<ContextOptions['meta']>): Texts {
-  checkObject('meta', 'give an object of texts', added);
+  checkObject('meta', 'give an object of strings', added);
   const meta = withoutUndefined({ ...outer, ...added });
   const fault = findTextsFault('meta', meta);
   if (fault !== undefined) throw fault;

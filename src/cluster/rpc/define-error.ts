@@ -81,7 +81,7 @@ function keepJson(this: object, key: string, value: unknown): unknown {
   const given: unknown = Reflect.get(this, key);
   const isJson = Number.isFinite(value) || jsonTags.has(Object.prototype.toString.call(value).slice(8, -1));
   if (isJson && value === given) return value;
-  throw new ClusterError('invalid-value', `${key} is no JSON`);
+  throw new ClusterError('invalid-value', `${key} is not valid JSON`);
 }
 
 const jsonTags = new Set(['Object', 'Array', 'String', 'Boolean', 'Null', 'Undefined']);

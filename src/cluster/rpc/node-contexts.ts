@@ -156,7 +156,10 @@ export const noContexts: Contexts = {
 };
 
 function refuseContext(): never {
-  throw new ClusterError('invalid-options', 'this node passes no context on: give createNode the option context');
+  throw new ClusterError(
+    'invalid-options',
+    'context propagation is disabled on this node: pass the option context to createNode',
+  );
 }
 
 const optionNames = new Set<keyof ContextOptions>(['meta', 'signal', 'timeoutMs', 'detached']);

@@ -33,13 +33,13 @@ export async function changePassword(
   const { name, account } = caller;
   requireWholeLogin(caller);
   if (account !== name) {
-    throw new ClusterError('unauthorized', `${name} is no account, so its password is set elsewhere`);
+    throw new ClusterError('unauthorized', `${name} is not an account, so its password is set elsewhere`);
   }
   // Whole fleets share one login, and one device must not lock out the others.
   if (!caller.mustChangePassword && !caller.principal.hasAny('view')) {
     throw new ClusterError(
       'unauthorized',
-      `${name} has no right view or manage, so an administrator sets its password`,
+      `${name} has neither the view nor the manage permission, so an administrator sets its password`,
     );
   }
   // It would be stored as it is, with the costs that it names.

@@ -136,7 +136,7 @@ const anyError = { $ref: '#/components/schemas/Error' };
 const failures = {
   400: 'The input is wrong',
   401: 'A login is needed',
-  403: 'The user lacks the right',
+  403: 'The user lacks the permission',
   404: 'There is no such method, or the handler found nothing',
   409: 'A conflict',
   429: 'The service is overloaded',

@@ -12,7 +12,7 @@ import { prepareLongValue } from './long-values.js';
 type DataName = 'value' | 'input';
 type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
-const why = 'send a JSON object with a text "type" and a whole number "id"';
+const why = 'send a JSON object with a string "type" and a whole number "id"';
 
 const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
 const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];
@@ -96,7 +96,7 @@ export class SocketFrame {
 
   text(name: string): string {
     const value = this.value(name);
-    if (typeof value !== 'string') throw secretOptionError(name, 'give a text', value);
+    if (typeof value !== 'string') throw secretOptionError(name, 'give a string', value);
     return value;
   }
 
@@ -115,7 +115,7 @@ export class SocketFrame {
   texts(name: string): readonly string[] {
     const values = [this.value(name)].flat();
     if (values.every((value) => typeof value === 'string')) return values;
-    throw secretOptionError(name, 'give a text or a list of texts', this.value(name));
+    throw secretOptionError(name, 'give a string or an array of strings', this.value(name));
   }
 
   headers(): Readonly<Record<string, string>> {

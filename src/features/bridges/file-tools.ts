@@ -51,7 +51,7 @@ const anySource: SecretSource = (kind, name) => async () => {
     return value;
   }
   const read = decodeTextFile(await readFile(name));
-  if (read.kind !== 'text') throw new Error(`the file ${name} is no text`);
+  if (read.kind !== 'text') throw new Error(`the file ${name} is not a text file`);
   return read.text.replace(/[\r\n]+$/, '');
 };
 

@@ -234,7 +234,7 @@ export class Intake {
   #onGap(node: string): void {
     const { log, sinks, name: bridge } = this.#parts;
     const doubt = `events of node ${node} may have been lost on their way to this node`;
-    const kept = ', but no acknowledged report of a device if all nodes have a data folder and the option copies';
+    const kept = ', but no acknowledged report of a device if all nodes have a data directory and the option copies';
     log.warn('a bridge may miss events', { bridge, reason: sinks === undefined ? doubt : doubt + kept });
   }
 

@@ -102,7 +102,7 @@ export class QueueWriter {
       kind: 'stopped',
       subject: `bridge ${name}, stream ${this.#stream}`,
       message: `it has refused the last messages: ${withoutCode(fault.message)}`,
-      remedy: 'check the limits of the stream and the disk of its node; the bridge goes on when there is free space',
+      remedy: 'check the limits of the stream and the disk of its node; the bridge continues when there is free space',
     });
   }
 

@@ -54,7 +54,7 @@ export class RunningBridge {
     if (queues.dataNodes().length === 0 && !queues.has(queueName(name, 0))) {
       throw new ClusterError(
         'unavailable',
-        `bridge ${name} needs a node with a data folder for its queue: give --data FOLDER, or the option data`,
+        `bridge ${name} needs a node with a data directory for its queue: give --data FOLDER, or the option data`,
       );
     }
     this.#file = file;
@@ -108,7 +108,7 @@ export class RunningBridge {
       kind: 'stopped',
       subject: `bridge ${name}`,
       message: `it cannot use its queue: ${withoutCode(errorText(failed.reason))}`,
-      remedy: 'check the disks and the nodes with a data folder; the bridge retries by itself',
+      remedy: 'check the disks and the nodes with a data directory; the bridge retries by itself',
     });
     log.warn('a bridge cannot use its queue, and retries', { bridge: name, error: failed.reason });
     this.#alarm.set(clock.now() + 2000);

@@ -132,5 +132,5 @@ function readListQuery(input: unknown): [text: string, after: string] {
 
 function checkText(input: unknown): string {
   if (typeof input === 'string' && input.length <= 1024) return input;
-  throw new ClusterError('invalid-options', 'give a client id or a topic filter: a text of at most 1024 characters');
+  throw new ClusterError('invalid-options', 'give a client id or a topic filter: a string of at most 1024 characters');
 }

@@ -253,7 +253,7 @@ export class Broker implements PacketOwner {
     const { size } = this.#parts.cluster.peers.others;
     return size === 0
       ? 'with the option copies, start a second node with a broker, and a majority of the voters'
-      : `${size + 1} nodes run a broker: check that most voters answer, start any node that is away, and check the load and the network. It then goes on by itself`;
+      : `${size + 1} nodes run a broker: check that most voters answer, start any node that is down, and check the load and the network. It then resumes automatically`;
   }
 
   #createContext(log: LimitedLog, reports: ClientReports, users: UserQuotas): BrokerContext {

@@ -331,7 +331,8 @@ export class BusRoutes {
   #onIntake(event: BusEvent): Taken | undefined {
     const { clock, reports, onProgramMessage } = this.#deps;
     const topic = this.#findTopic(event);
-    if (topic === undefined) reports.add('messagesRefused', '', 'the topic of a program is no MQTT topic', event.topic);
+    if (topic === undefined)
+      reports.add('messagesRefused', '', 'the topic of a program is not an MQTT topic', event.topic);
     else if (this.#waiting.mustWait(event)) return this.#waiting.add(event, topic, onProgramMessage);
     else onProgramMessage(eventToMessage(event, topic, clock.now()));
     return undefined;

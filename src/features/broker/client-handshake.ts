@@ -369,7 +369,7 @@ export class ClientHandshake implements PacketHandlers {
       handlers: client,
       subscriptions: () => subscriptions.values(),
       onRulings: this.#context.forgetReaders,
-      onFailure: () => client.close(codes.busy, 'its rights cannot be checked now'),
+      onFailure: () => client.close(codes.busy, 'its permissions cannot be checked now'),
     });
   }
 
@@ -459,7 +459,7 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
 const earlierBacklogMs = 1000;
 
 const droppedText =
-  'its connection ended while the message waited for a rate such as messagesPerSecondMax, the time slice of its tenant, its rights or an earlier message';
+  'its connection ended while the message waited for a rate such as messagesPerSecondMax, the time slice of its tenant, its permissions or an earlier message';
 
 const unavailable: Verdict = { kind: 'refused', reason: 'unavailable' };
 

@@ -165,7 +165,7 @@ export const mqttListenerFields = fields({
   /** The certificate of this listener. @defaultValue the option `tls` of the broker */
   tls: serverTls,
   /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
-  proxyProtocol: list(text(), { expected: "a list of texts, such as ['10.0.0.0/8']" }),
+  proxyProtocol: list(text(), { expected: "an array of strings, such as ['10.0.0.0/8']" }),
   /**
    * A prefix for every topic, filter and will of this listener's clients, such as `hall/`. Permissions refer to the
    * full topic.
@@ -176,7 +176,7 @@ export const mqttListenerFields = fields({
     expected: 'levels of a topic with a slash at the end, such as hall/',
   }),
   /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
-  origins: list(text(), { expected: "a list of texts, such as ['https://app.example.com']" }),
+  origins: list(text(), { expected: "an array of strings, such as ['https://app.example.com']" }),
   /**
    * The login methods of this listener. If this or `allowAnonymous` is set, the broker's logins, hook and
    * authentication methods do not apply here.

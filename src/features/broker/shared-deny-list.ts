@@ -110,7 +110,7 @@ export class SharedDenyList {
   #storeAgain(): void {
     if (this.#unstored.size === 0) return;
     this.#store().catch((error: unknown) => {
-      this.#log.warn('the deny list was not stored; free up space in the data folder', { error });
+      this.#log.warn('the deny list was not stored; free up space in the data directory', { error });
     });
   }
 

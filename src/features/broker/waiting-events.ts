@@ -170,7 +170,7 @@ export class WaitingEvents {
 }
 
 const tooManyBytes = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
-const tooManyWait = 'too many messages of edges wait for the JSON of long values: publish texts or bytes';
+const tooManyWait = 'too many messages of edges wait for the JSON of long values: publish strings or bytes';
 
 function isLong(event: BusEvent): boolean {
   const { value } = event;

@@ -65,7 +65,7 @@ export function followInScope<W extends Wire>(
     for await (const item of follow(node.rpc, wire, input, { cancel, headers: { 'scalebus-user': caller.name } })) {
       caller.require(right, 'devices');
       if (String(caller.deviceScope) !== scope) {
-        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+        throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
       }
       yield item;
     }

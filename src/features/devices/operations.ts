@@ -276,7 +276,7 @@ export const operations = [
       lines: ({ timeMs, properties }) => `${timeToText(timeMs)}  ${toJson(properties)}`,
     },
     differs:
-      '`stream` needs the right `follow`, and `bridge` the right to view bridges; `hint` says what to do if nothing records',
+      '`stream` needs the `follow` permission, and `bridge` needs permission to view bridges; `hint` says what to do if nothing records',
   }),
   defineOperation({
     ...manage,

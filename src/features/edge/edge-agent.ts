@@ -296,7 +296,7 @@ export class EdgeAgent {
       memory.save(states, this.#answered);
       this.#isSaveFailing = false;
     } catch (error) {
-      const text = 'an edge cannot store how far its hub is; it goes on sending and retries';
+      const text = 'an edge cannot store the progress of its hub; it keeps sending and retries';
       if (!this.#isSaveFailing) logger.warn(text, { error });
       this.#isSaveFailing = true;
     }

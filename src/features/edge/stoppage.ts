@@ -8,14 +8,14 @@ export interface StoppageParts {
   readonly logger: Logger;
 }
 
-const changeDefinition = 'Change the definition that the message names. The transfer then goes on by itself.';
+const changeDefinition = 'Change the definition that the message names. The transfer then resumes automatically.';
 const leaveOut = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
-const update = 'Update the nodes of both sides to one release. The transfer then goes on by itself.';
+const update = 'Update the nodes of both sides to one release. The transfer then resumes automatically.';
 
 /** The errors that do not pass by themselves, with what a person can do. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   unauthorized:
-    'Correct the key or the certificate of the edge, or its account at the hub. The transfer then goes on by itself.',
+    'Correct the key or the certificate of the edge, or its account at the hub. The transfer then resumes automatically.',
   'invalid-options': changeDefinition,
   'invalid-topic': changeDefinition,
   'invalid-value': leaveOut,

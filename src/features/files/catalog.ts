@@ -207,7 +207,7 @@ function readPending(entry: RegistryEntry): object {
 }
 
 function readEntry({ path, value, revision }: RegistryEntry, ownTypes: Readonly<Record<string, string>>): object {
-  const text = `the key ${path} of the registry is no entry of a file: delete it`;
+  const text = `the key ${path} of the registry is not an entry of a file: delete it`;
   let entry: unknown;
   try {
     entry = JSON.parse(value);

@@ -130,7 +130,7 @@ export class FileStore {
     const [stream, first, end] = [this.#streamOf(upload.content), offset / partBytes, offset + bytes.length];
     const stored = await this.#orDiscard(upload, () => stream.countRecords());
     if (first > stored) {
-      throw new ClusterError('conflict', `the upload of ${named.name} goes on at offset ${stored * partBytes}`);
+      throw new ClusterError('conflict', `the upload of ${named.name} continues at offset ${stored * partBytes}`);
     }
     await this.#orDiscard(upload, async () => {
       if (end > upload.size && upload.hasSize === true) throw wrongContent(`it has more than ${upload.size} bytes`);

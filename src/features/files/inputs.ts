@@ -44,7 +44,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
       name,
       size: optional('the size of the file', whole),
       sha256: optional('refuse other content', sha256Field),
-      resume: optional('go on with an upload of this name and sha256, and keep this one for an hour', boolean()),
+      resume: optional('resume an upload of this name and sha256, and keep this one for an hour', boolean()),
     }),
     write: fields({ ...place, bytes: required('the bytes', bytes()) }),
     writeText: fields({

@@ -62,7 +62,7 @@ export const filesService = {
   version: '1.0.0',
   absent: {
     code: 'unavailable',
-    text: 'no node can keep files: that needs a registry (--registry), and a node of this release with a data folder (--data)',
+    text: 'no node can keep files: that needs a registry (--registry), and a node of this release with a data directory (--data)',
   },
 } as const;
 

@@ -272,7 +272,7 @@ export const operations = [
     answer: (input, request) => askInScope(request, wires.entries, withAllowedKinds(toQuestion(input), request.caller)),
     relay: (input, request) => callInScope(withAllowedKinds({ ...input }, request.caller), request),
     commands: ['timeline'],
-    differs: 'alarms need the right to view alarms',
+    differs: 'alarms need permission to view alarms',
   }),
   defineCommand({
     usage: 'timeline',
@@ -319,7 +319,7 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
     for await (const batch of follow(node.rpc, wires.read, input, options)) {
       caller.require('view', 'devices');
       if (String(caller.deviceScope) !== String(input.scope)) {
-        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+        throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
       }
       yield batch;
     }

@@ -65,5 +65,5 @@ function nameOf(type: NamedType | string | undefined): string {
 
 function toAddress(type: NamedType | string, key: unknown): ObjectAddress {
   if (typeof key === 'string') return { type: nameOf(type), key };
-  throw new ClusterError('invalid-value', `the key of an object is a text, not ${describeGiven(key)}`);
+  throw new ClusterError('invalid-value', `the key of an object is a string, not ${describeGiven(key)}`);
 }

@@ -18,7 +18,7 @@ export function planCall(method: string, schedule: ObjectSchedule, nowMs: number
   // A time in the past is due at once, so that a program may pass `deadline - Date.now()`.
   checkNumber('afterMs', afterMs, -centuryMs, centuryMs);
   if (typeof name !== 'string' || name.length > methodLengthMax) {
-    throw optionError('name', `give a text of at most ${methodLengthMax} characters`, name);
+    throw optionError('name', `give a string of at most ${methodLengthMax} characters`, name);
   }
   const input = wire.writeValue(schedule.input).slice();
   return {

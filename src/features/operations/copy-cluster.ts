@@ -32,7 +32,7 @@ async function copyNode(copy: ClusterCopy, node: string, files: readonly BackupF
     if (!isDataPath(path)) {
       throw new ClusterError(
         'invalid-value',
-        `the data folder of ${node} has the foreign file ${JSON.stringify(path)}; remove it`,
+        `the data directory of ${node} has the foreign file ${JSON.stringify(path)}; remove it`,
       );
     }
     await copy.write(node, path, readPieces(copy, node, index, bytes));

@@ -97,5 +97,5 @@ function describeRecords(stream: string, node: string): string {
 
 function refuseMember(host: FeatureHost, node: string): void {
   if (!host.members().some(({ name }) => name === node)) return;
-  throw new ClusterError('conflict', `${node} is a member: only a node that is away can be declared lost`);
+  throw new ClusterError('conflict', `${node} is a member: only a node that is down can be declared lost`);
 }

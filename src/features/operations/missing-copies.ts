@@ -10,7 +10,7 @@ export function findMissingCopies(keeping: Keeping): readonly Concern[] {
 function judgeLeaders({ leaderless }: Keeping): readonly Concern[] {
   if (leaderless.length === 0) return [];
   const leaders = listNames([...new Set(leaderless.map(({ home: leader }) => leader))]);
-  const message = `Their leader is away, and no replica has taken over: ${listNames(leaderless.map(({ name }) => name))}.`;
+  const message = `Their leader is down, and no replica has taken over: ${listNames(leaderless.map(({ name }) => name))}.`;
   return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${leaders}, or repair the network.` }];
 }
 
@@ -23,12 +23,12 @@ function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
     { kind: 'at-risk', subject: 'option copies', message: `It asks for ${copies} replicas, but ${lack}.`, remedy },
   ];
   if (names.length < copies) {
-    const lack = `the only nodes that run with a data folder are: ${listNames(names)}`;
+    const lack = `the only nodes that run with a data directory are: ${listNames(names)}`;
     return toConcern(lack, 'Start the missing node, or add one.');
   }
   // A cluster on one machine is set up that way, so it is a single point of failure.
   if (machines.length === 1 || machines.length >= copies) return [];
-  const lack = `the nodes with a data folder run only on these machines: ${listNames(machines)}`;
+  const lack = `the nodes with a data directory run only on these machines: ${listNames(machines)}`;
   return toConcern(lack, 'Start the missing machine, or add one.');
 }
 
@@ -37,7 +37,7 @@ function judgeValues({ copies, dataNodes }: Keeping): readonly Concern[] {
   const groups = copies === undefined ? undefined : findDisagreement(dataNodes);
   if (groups === undefined) return [];
   const message = `The option is ${groups}, so data can have fewer replicas than you expect.`;
-  const remedy = 'Give all nodes with a data folder the same value, and restart them in turn.';
+  const remedy = 'Give all nodes with a data directory the same value, and restart them in turn.';
   return [{ kind: 'at-risk', subject: 'values of copies', message, remedy }];
 }
 

@@ -66,7 +66,7 @@ class LoadClients {
     const client: Client = new ClientConnection(this.#clock, connection, settings, {
       connected: () => this.#answer.resolve(),
       subscribed: (_id, [code]) =>
-        code === 1 ? this.#answer.resolve() : this.#fail('the user needs all rights on scalebus-bench/#'),
+        code === 1 ? this.#answer.resolve() : this.#fail('the user needs all permissions on scalebus-bench/#'),
       message: (packet) => {
         this.#received += 1;
         if (Number(bytesToText(packet.payload)) !== this.#received) this.#fail('a message was lost or overtaken');

@@ -195,8 +195,8 @@ function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly s
       : [`${head}:`, ...givesUp.map((one) => `  ${one}`)]),
     ...(unasked.length === 0 ? [] : [`No answer came from ${unasked.join(', ')}, so there may be more.`]),
     isLost
-      ? `Do not start ${node} with its old data folder. If it was a voter, see scalebus registry voters.`
-      : 'Nothing has changed. If its data folder is gone for good, repeat the command with --yes.',
+      ? `Do not start ${node} with its old data directory. If it was a voter, see scalebus registry voters.`
+      : 'Nothing has changed. If its data directory is gone for good, repeat the command with --yes.',
   ];
 }
 

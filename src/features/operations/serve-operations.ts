@@ -32,7 +32,7 @@ export function serveOperations(node: FeatureHost): void {
     lose: (request) => loseNode(node, request),
     waitsFor: (name) => findWaiting(node, name),
     beginBackup: (id) => {
-      if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data folder`);
+      if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data directory`);
       return backups.begin(id, storage.pause);
     },
     resumeWrites: (id) => backups.resume(id),

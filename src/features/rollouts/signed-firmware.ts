@@ -65,7 +65,7 @@ export class SignedFirmware {
 
 function findUrlFault({ url }: SignedFile, lengthMax: number | undefined): string | undefined {
   if (lengthMax === undefined) return undefined;
-  if (url === undefined) return 'these devices download by HTTP: give the files of the cluster an address';
+  if (url === undefined) return 'these devices download over HTTP: configure a URL for the files of the cluster';
   if (url.length <= lengthMax) return undefined;
   return `the address of the file has ${url.length} characters, and these devices take ${lengthMax}: shorten its name`;
 }

@@ -25,7 +25,7 @@ const optionFields = fields({
   functions: map(callback()),
   expressionStepsMax: count({ least: 100_000 }),
 });
-const filesField = list(text(), { expected: "a list of texts, such as ['cool.yaml']" });
+const filesField = list(text(), { expected: "an array of strings, such as ['cool.yaml']" });
 
 /** Rules that run at one node, together with the other nodes that loaded the same files. */
 export interface NodeRules {
@@ -120,6 +120,6 @@ async function readBytes(file: string): Promise<Uint8Array> {
 
 function readBeside(file: string, name: string): string {
   const read = decodeTextFile(readFileSync(resolve(dirname(file), name)));
-  if (read.kind !== 'text') throw new ClusterError('invalid-options', `the file ${name} is no text`);
+  if (read.kind !== 'text') throw new ClusterError('invalid-options', `the file ${name} is not a text file`);
   return read.text;
 }

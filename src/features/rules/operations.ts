@@ -111,7 +111,7 @@ export const operations = [
         else throw new ClusterError('not-found', `rule ${name} remembers nothing of ${key}`);
       },
     },
-    differs: 'text, state and events need the right `manage`',
+    differs: 'text, state and events need the `manage` permission',
   }),
   defineOperation({
     ...manage,
@@ -150,7 +150,7 @@ export const operations = [
       return items(input);
     },
     commands: ['rule tap'],
-    differs: 'needs the right `manage`',
+    differs: 'needs the `manage` permission',
   }),
   defineCommand({
     usage: 'rule tap <name>',

@@ -13,7 +13,7 @@ const url = secret(
   'a URL that begins with http:// or https:// and a host without {expressions} or password',
   encodeURIComponent,
 );
-const login = secret('a text, ${NAME}, { env: NAME }, { file: NAME } or !file');
+const login = secret('a string, ${NAME}, { env: NAME }, { file: NAME } or !file');
 
 const pem = secret('PEM text, ${NAME}, { env: NAME }, { file: NAME } or !file');
 
@@ -444,7 +444,7 @@ export const ruleFields = fields(
     ),
     ...actionFields,
     /** An expression that returns the key of what is published. @defaultValue `each` */
-    key: expression('an expression that gives a text'),
+    key: expression('an expression that gives a string'),
     /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
     placement: choice(['one', 'spread'], { usual: 'one' }),
     /**

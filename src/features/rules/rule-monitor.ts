@@ -188,7 +188,7 @@ export class RuleMonitor {
       kind: 'at-risk',
       subject: `start of rule ${this.#rule}`,
       message: 'It has not read the present state of all its devices yet, so alarms may be missing. It retries.',
-      remedy: 'Start the nodes that are away. The log of this node has the cause.',
+      remedy: 'Start the nodes that are down. The log of this node has the cause.',
     });
     return () => {
       end?.();

@@ -94,10 +94,10 @@ class RetryQueue {
     return {
       kind: 'at-risk',
       subject: `steps for ${target}`,
-      message: `They wait, and so do their reports, because ${this.#isAtLimit ? 'it is full' : 'its nodes are away, busy or short of disk space'}.`,
+      message: `They wait, and so do their reports, because ${this.#isAtLimit ? 'it is full' : 'its nodes are down, busy or short of disk space'}.`,
       remedy: this.#isAtLimit
-        ? 'Repair what reads it, or raise its limit. The steps then go on by themselves.'
-        : 'The steps go on by themselves when its nodes work again.',
+        ? 'Repair what reads it, or raise its limit. The steps then resume automatically.'
+        : 'The steps resume automatically when its nodes work again.',
     };
   }
 

@@ -37,4 +37,4 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
 const lostText =
   'shared data is lost with this shutdown, because no node stays that can take it: start the next node before you stop the last one, or set the option data';
 const storedText =
-  'shared data stays in the data folder of this node, and other nodes lack it until this one returns: call shared.join() on a node that stays';
+  'shared data stays in the data directory of this node, and other nodes lack it until this one returns: call shared.join() on a node that stays';

@@ -9,7 +9,7 @@ export function textToValue(text: string | undefined, note: (warning: string) =>
   try {
     return parseExactJson(text);
   } catch (fault) {
-    if (/^\s*[[{"]/.test(text)) note(`the value is sent as a text, because it is not valid JSON: ${String(fault)}`);
+    if (/^\s*[[{"]/.test(text)) note(`the value is sent as a string, because it is not valid JSON: ${String(fault)}`);
     return text;
   }
 }

@@ -22,7 +22,7 @@ export function unchanged<Value>(value: Value): Value {
 /** The name in the cluster of a name that a tenant has given. Throws `invalid-options` unless it is a text. */
 export function readName(tenant: string, given: unknown): string {
   if (typeof given === 'string') return toClusterName(tenant, given);
-  throw new ClusterError('invalid-options', 'give each name as a text', { ran: false });
+  throw new ClusterError('invalid-options', 'give each name as a string', { ran: false });
 }
 
 /** The error for what does not keep tenants apart. */

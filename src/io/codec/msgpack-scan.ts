@@ -166,7 +166,7 @@ export class MsgpackScanner {
     if (token >= 0xa0 && token < 0xc0) length = token - 0xa0;
     else if (token === 0xd9) length = this.#length(1);
     else if (token === 0xda) length = this.#length(2);
-    else return 'a map has a key that is no text';
+    else return 'a map has a key that is not a string';
     const start = this.#at;
     this.#at += length;
     if (this.#at > this.#end) return truncated;

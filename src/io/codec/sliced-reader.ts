@@ -309,7 +309,7 @@ export class SlicedReader {
   #key(): string {
     const token = this.#unsigned(1);
     const isShort = token >= 0xa0 && token < 0xc0;
-    if (!isShort && token !== 0xd9 && token !== 0xda) throw refuse('a map has a key that is no text');
+    if (!isShort && token !== 0xd9 && token !== 0xda) throw refuse('a map has a key that is not a string');
     const key = this.#toText(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
     if (key === '__proto__') throw refuse('the key __proto__ is refused');
     this.#steps += fieldSteps;

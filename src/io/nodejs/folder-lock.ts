@@ -121,13 +121,13 @@ async function lockByPipe(folder: string): Promise<() => Promise<void>> {
   try {
     await listen(server, `\\\\.\\pipe\\scalebus-${id}`);
   } catch (cause) {
-    throw new ClusterError('in-use', `another process uses the data folder ${folder}`, { cause });
+    throw new ClusterError('in-use', `another process uses the data directory ${folder}`, { cause });
   }
   return () => new Promise((resolve) => server.close(() => resolve()));
 }
 
 function inUseError(folder: string, owner: string): ClusterError {
-  return new ClusterError('in-use', `process ${owner} uses the data folder ${folder}`, {
+  return new ClusterError('in-use', `process ${owner} uses the data directory ${folder}`, {
     details: { pid: Number(owner) },
   });
 }

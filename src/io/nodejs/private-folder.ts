@@ -18,7 +18,7 @@ export async function makePrivate(root: string, logger: Logger): Promise<void> {
   // A mounted volume often belongs to another user. That does no harm while `logs` is closed.
   await Promise.allSettled([closeIfOnlyData(root)]);
   await close(join(root, 'logs')).catch((error: unknown) => {
-    logger.warn('other users of this machine can read the data folder: give it the mode 700', { path: root, error });
+    logger.warn('other users of this machine can read the data directory: give it the mode 700', { path: root, error });
   });
 }
 

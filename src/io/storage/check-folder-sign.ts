@@ -53,7 +53,7 @@ async function renew(
   const { logger, nodeName: node = sign.node } = opener;
   if (sign.node !== undefined && node !== sign.node) {
     const text =
-      'this data folder belonged to a node of another name: strict data whose nodes are all renamed does not answer until one has its old name again';
+      'this data directory belonged to a node of another name: strict data whose nodes are all renamed does not answer until one has its old name again';
     logger.warn(text, { oldName: sign.node });
   }
   const text = signToText({ ...sign, node });
@@ -63,29 +63,29 @@ async function renew(
     if (due.length > 0) await files.syncFolder('');
   } catch (cause) {
     // A node must start on a full disk, so that it can delete.
-    logger.warn('the data folder could not note the name of this node: give the name at the next start', { cause });
+    logger.warn('the data directory could not note the name of this node: give the name at the next start', { cause });
   }
 }
 
 function checkFormat({ format, writtenBy }: FolderSign): void {
   if (format <= folderFormat) return;
-  const text = `the data folder has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
+  const text = `the data directory has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
   throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
 }
 
 /** Without a copy, the log of the state shows that the folder is ours. Otherwise the file may be one of the user. */
 async function reportDamage(files: Files, cause: unknown, copy: FolderSign | undefined, logger: Logger): Promise<void> {
   if (copy !== undefined) {
-    logger.error(`${mainFile} in the data folder was damaged, and is repaired from its copy: check the disk`, {
+    logger.error(`${mainFile} in the data directory was damaged, and is repaired from its copy: check the disk`, {
       cause,
     });
     return;
   }
   if (!(await files.list('logs')).some(({ name }) => name === '%24state')) {
-    const text = `${mainFile} in the data folder cannot be read; delete it if the folder is yours`;
+    const text = `${mainFile} in the data directory cannot be read; delete it if the directory is yours`;
     throw new ClusterError('damaged', text, { cause });
   }
-  const text = `${mainFile} in the data folder was damaged, and is written again: check the disk, and that this node has its old name`;
+  const text = `${mainFile} in the data directory was damaged, and is written again: check the disk, and that this node has its old name`;
   logger.error(text, { cause });
 }
 

@@ -80,7 +80,7 @@ export class LogStore implements Logs {
   }
 
   #claim(name: string): void {
-    if (this.#isClosed) throw new ClusterError('stopped', 'the data folder is closed');
+    if (this.#isClosed) throw new ClusterError('stopped', 'the data directory is closed');
     if (this.#logs.has(name)) throw new ClusterError('in-use', `log ${name} is open already`);
     this.#logs.set(name, undefined);
   }

@@ -32,7 +32,7 @@ import { readUserName } from '../../io/nodejs/process-facts.js';
 
 const guestFields = fields({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */
-  addresses: list(nodeAddress(), { expected: "a list of texts, such as ['127.0.0.1:7700']" }),
+  addresses: list(nodeAddress(), { expected: "an array of strings, such as ['127.0.0.1:7700']" }),
   /** Skips nodes with another `label`, such as those of a second project on this machine. @defaultValue any label */
   label: anyText(),
   /** The key of the cluster. Needed when its nodes have one. */
@@ -128,8 +128,8 @@ function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
 const faultTexts: Readonly<Record<string, string>> = {
   refused: ' (nothing listens there)',
   silent: ' (no answer)',
-  'no-node': ' (what listens there is no scalebus node, or needs TLS)',
-  reset: ' (what listens there is no scalebus node, or one that is full, stops or needs another TLS certificate)',
+  'no-node': ' (what listens there is not a scalebus node, or needs TLS)',
+  reset: ' (what listens there is not a scalebus node, or one that is full, stops or needs another TLS certificate)',
   failed: ' (the host name is unknown, there is no route to it, or TLS has failed)',
 };
 

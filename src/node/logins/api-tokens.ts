@@ -149,7 +149,7 @@ export class ApiTokens {
       throw new ClusterError('unauthorized', 'a token that another token has made makes none: use scalebus login');
     }
     if (JSON.stringify(rights ?? {}).length > rightsLengthMax) {
-      throw new ClusterError('too-large', `the rights of a token may have ${rightsLengthMax} characters`);
+      throw new ClusterError('too-large', `the permissions of a token may have ${rightsLengthMax} characters`);
     }
     const maker = logins.findKnown(caller.name);
     // The console could not learn that such a user has lost a right.
@@ -321,7 +321,7 @@ export class ApiTokens {
 /** Throws `unauthorized` for a token with rights of its own, which must not get those of its maker. */
 export function requireWholeLogin({ token }: Caller): void {
   if (token?.grants === undefined) return;
-  throw new ClusterError('unauthorized', 'a token with limited rights cannot do this: use scalebus login');
+  throw new ClusterError('unauthorized', 'a token with limited permissions cannot do this: use scalebus login');
 }
 
 function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {

@@ -139,7 +139,7 @@ export const memberFields = fields({
    * @defaultValue ports 7700 to 7715 of this machine with `local()`, otherwise none
    */
   seeds: list(seed, {
-    expected: "a list of texts, such as ['10.0.0.1:7700'], or ['env:NAME'] for a list in the environment",
+    expected: "an array of strings, such as ['10.0.0.1:7700'], or ['env:NAME'] for a list in the environment",
     flag: '--seed <HOST:PORT>',
     variable: 'SCALEBUS_SEEDS',
     about: 'address of a node to join',

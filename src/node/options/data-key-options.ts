@@ -56,7 +56,9 @@ export function resolveDataKeys(given: GivenKeys, sources: DataKeySources): read
 function readKeys(file: string, data: string | undefined, { readText }: DataKeySources): readonly string[] {
   const way = data === undefined ? '..' : relative(data, file);
   if (way.split(sep)[0] !== '..' && !isAbsolute(way)) {
-    throw invalid('option dataKeyFile: keep the file outside the data folder, or each copy of the folder has the key');
+    throw invalid(
+      'option dataKeyFile: keep the file outside the data directory, or each copy of the directory has the key',
+    );
   }
   let text: string;
   try {

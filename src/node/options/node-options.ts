@@ -50,7 +50,7 @@ async function loadEngine(): Promise<EngineFactory> {
 
 function checkDisk({ data, storage, copies, registry, history }: ReadOptions): void {
   if (data !== undefined && storage !== undefined) {
-    throw new ClusterError('invalid-options', 'data and storage are two places for the same: give one of them');
+    throw new ClusterError('invalid-options', 'data and storage are mutually exclusive: set only one of them');
   }
   const hasDisk = data !== undefined || storage !== undefined;
   if (copies !== undefined && !hasDisk) {

@@ -10,7 +10,7 @@ const tagsMax = 32;
 export const tagsField = converted(
   map(text({ least: 0 }), {
     usual: {},
-    expected: "an object of texts, such as { zone: 'a' }",
+    expected: "an object of strings, such as { zone: 'a' }",
     flag: '--tag <NAME=VALUE>',
     variable: 'SCALEBUS_TAGS',
     about: 'tag that other nodes see and can select by',

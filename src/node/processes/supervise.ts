@@ -114,7 +114,7 @@ function checkOptions({ data, nodes, storage }: NodeOptions, count: number, logg
   }
   const folder = join(data, String(count + 1));
   if (existsSync(folder)) {
-    logger.warn('no process uses this data folder: run more processes, or delete it if its node was drained', {
+    logger.warn('no process uses this data directory: run more processes, or delete it if its node was drained', {
       folder,
     });
   }

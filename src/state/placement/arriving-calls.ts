@@ -36,7 +36,7 @@ const refusedSeries = new WeakMap<Link, Map<string, number>>();
 export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCallsDeps): StreamSink {
   const head = stream.link.peer.role === 'peer' ? readCallHead(payload) : undefined;
   if (head === undefined) {
-    const error = new ClusterError('rejected', 'this is no call of a node', { ran: false });
+    const error = new ClusterError('rejected', 'this is not a call of a node', { ran: false });
     stream.fail(streamErrorCodes.invalid, writeErrorBody(error, deps.origin));
     return ignoringSink;
   }

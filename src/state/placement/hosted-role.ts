@@ -475,8 +475,8 @@ export class HostedRole implements PlacedRole {
     if (!isFree || this.#store?.isIdle === false) {
       if (this.#deps.clock.now() < this.#leaving.untilMs) return;
       const text =
-        'a handover did not end in time, so the other nodes go on from their replicas, as after a crash: ' +
-        'start this node again with its data folder, and stop no other until scalebus_placement_incomplete is 0';
+        'a handover did not end in time, so the other nodes continue from their replicas, as after a crash: ' +
+        'start this node again with its data directory, and stop no other until scalebus_placement_incomplete is 0';
       this.#deps.logger.warn(text, { role: this.name });
     }
     if (isClosing) this.#reportAbandoned();

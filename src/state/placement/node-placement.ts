@@ -430,7 +430,7 @@ const ownCallsMs = 2000;
 const slotsDefault = 4096;
 const warnings: Readonly<Record<string, string>> = {
   partial:
-    'some keys go on without their records, because no node that had them is here: they are merged if one returns',
+    'some keys continue without their records, because no node that had them is here: they are merged if one returns',
   'dropped-changes':
     'separated nodes changed the same records, and the changes of one side were dropped: check these keys',
   misfit:

@@ -45,7 +45,7 @@ export class RoleConcerns {
       kind: 'lost',
       subject: `last changes of ${this.#role}`,
       message: `Node ${nodes.join(' and ')} is declared lost. If the other replicas were restored, the changes since their backups are given up.`,
-      remedy: 'Check these keys if you have restored a data folder. A restart of this node clears this notice.',
+      remedy: 'Check these keys if you have restored a data directory. A restart of this node clears this notice.',
     });
   }
 
@@ -179,7 +179,7 @@ export class RoleConcerns {
 
   #describeJoining(nodes: readonly string[]): string {
     return (
-      `Let ${nodes.join(' and ')} define these keys again. To give up what only these nodes have, run ` +
+      `Let ${nodes.join(' and ')} define these keys again. To discard what only these nodes have, run ` +
       `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${nodes.join()}\`.`
     );
   }
@@ -191,8 +191,8 @@ export class RoleConcerns {
 
 function describeStarting(nodes: readonly string[]): string {
   return (
-    `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
-    'This gives up the changes that only these nodes had.'
+    `Start ${nodes.join(', ')} with their data directories. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
+    'This discards the changes that only these nodes had.'
   );
 }
 

@@ -44,7 +44,7 @@ export const registryFields = fields(
      */
     voters: either([choice(['self']), voterList], {
       usual: [],
-      expected: "a list of texts, such as ['10.0.0.1:7700'], or self",
+      expected: "an array of strings, such as ['10.0.0.1:7700'], or self",
     }),
     /** Another store instead of the voters. @defaultValue the embedded registry */
     backend: provider,

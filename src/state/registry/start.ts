@@ -19,7 +19,7 @@ const lostSession: Concern = {
   kind: 'stopped',
   subject: 'session with the registry',
   message: 'It is lost, so locks, jobs and changes wait on this node.',
-  remedy: 'Bring the registry back, or repair the network. The node goes on by itself.',
+  remedy: 'Bring the registry back, or repair the network. The node resumes automatically.',
 };
 
 /** Connects a node to the registry. It does not wait for an answer: a node works without a majority too. */
@@ -74,7 +74,7 @@ function raiseOutage(host: RegistryHost, error: Error): () => void {
     kind: 'stopped',
     subject: 'registry',
     message: `this node gets no session: ${withoutCode(errorText(error))}`,
-    remedy: 'mend what the message names; the node goes on trying',
+    remedy: 'fix the cause that the message names; the node keeps retrying',
   });
 }
 

@@ -14,7 +14,7 @@ const login = {
   username: text({ least: 0, prepare: orEmpty }),
   /** The password of `username`. A number is converted to a string. */
   password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], {
-    expected: 'a text',
+    expected: 'a string',
     prepare: orEmpty,
   }),
   /** TLS options. @defaultValue determined by the URL */

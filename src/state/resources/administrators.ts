@@ -43,7 +43,7 @@ export class Administrators {
     }
     throw new ClusterError(
       'conflict',
-      'nothing was changed: no account could manage the resources afterwards. Give that right to another account first, or confirm the change with --yes, over HTTP with yes: true',
+      'nothing was changed: no account could manage the resources afterwards. Give that permission to another account first, or confirm the change with --yes, over HTTP with yes: true',
     );
   }
 

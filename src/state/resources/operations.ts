@@ -331,7 +331,7 @@ function toFilter({ resource, name }: Named): Filter {
   if (!/^\d+$/.test(resource)) return { filter: name === undefined ? resource : `${resource}/${name}` };
   throw new ClusterError(
     'invalid-options',
-    `${resource} is no kind; to restore a revision, use rollback --to ${resource}`,
+    `${resource} is not a kind; to restore a revision, use rollback --to ${resource}`,
   );
 }
 

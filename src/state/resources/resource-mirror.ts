@@ -175,7 +175,8 @@ export class ResourceMirror {
   }
 
   #fail(error: unknown): void {
-    if (this.#fault === undefined) this.#deps.logger.error('resources cannot be read; those that run go on', { error });
+    if (this.#fault === undefined)
+      this.#deps.logger.error('resources cannot be read; those already running continue', { error });
     this.#fault = ClusterError.from(error, 'internal');
   }
 }
@@ -186,7 +187,7 @@ function explainAbsence(error: unknown): ClusterError {
   if (known.code !== 'not-found') return known;
   return new ClusterError(
     'unavailable',
-    'no member knows the registry: start its voters again, with their data folders',
+    'no member knows the registry: start its voters again, with their data directories',
   );
 }
 

@@ -177,7 +177,7 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
     history: (filter) => editor.history(filter),
     rollback: (revision, filter, options = {}) => editor.rollback(revision, filter, read(commitFields, options)),
     delete: (ids, options = {}) => {
-      read(list(text(), { expected: "a list of texts, such as ['rule/cool']" }), ids, { path: ['the resources'] });
+      read(list(text(), { expected: "an array of strings, such as ['rule/cool']" }), ids, { path: ['the resources'] });
       return editor.delete(ids, read(commitFields, options));
     },
     status: () => collectReports(node, {}),

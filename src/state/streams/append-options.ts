@@ -17,14 +17,14 @@ export function checkAppendOptions(options: AppendOptions): void {
   if (key !== undefined) checkText('key', key, recordNameBytesMax);
   if (expect !== undefined) checkInteger('expect', expect, 0, Number.MAX_SAFE_INTEGER);
   if (headers === undefined) return;
-  checkObject('headers', 'give an object of texts', headers);
+  checkObject('headers', 'give an object of strings', headers);
   const entries = Object.entries(headers);
   if (entries.length > headersMax) throw optionError('headers', `give at most ${headersMax}`, entries.length);
   for (const text of entries.flat()) checkText('headers', text, headersBytesMax);
 }
 
 function checkTopic(topic: unknown): void {
-  if (typeof topic !== 'string') throw optionError('topic', 'give a text, such as /orders/new', topic);
+  if (typeof topic !== 'string') throw optionError('topic', 'give a string, such as /orders/new', topic);
   const why = findTopicFault(topic);
   if (why !== undefined) {
     throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${why}`);
@@ -33,5 +33,5 @@ function checkTopic(topic: unknown): void {
 
 function checkText(option: string, text: unknown, bytesMax: number): void {
   if (typeof text === 'string' && utf8Length(text) <= bytesMax && isWellFormed(text)) return;
-  throw optionError(option, `give a text of at most ${bytesMax} bytes`, text);
+  throw optionError(option, `give a string of at most ${bytesMax} bytes`, text);
 }

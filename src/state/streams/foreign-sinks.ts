@@ -70,7 +70,7 @@ export class ForeignSinks {
     if (place?.present === false) return known && this.#askLeader(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =
-        'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data folder again';
+        'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data directory again';
       this.#logger.warn(text, { stream: name });
     }
     const patterns = place?.definition.topics;

@@ -391,7 +391,10 @@ export class NodeStreams implements Streams {
     checkAppendOptions({ topic, headers });
     const { local, scheduler, usualCopies } = this.#parts;
     if (local === undefined) {
-      throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
+      throw new ClusterError(
+        'unavailable',
+        'this node has no data directory to keep the event in: give the option data',
+      );
     }
     // While replication is turned on node by node, there may be no second node for a replica.
     const copied = usualCopies?.() === undefined ? undefined : scheduler;
@@ -554,7 +557,7 @@ export class NodeStreams implements Streams {
     if (leader === undefined) {
       throw new ClusterError(
         'unavailable',
-        `stream ${name} is new, and this node has no data folder for it: give the option data (--data FOLDER), or define it first on a node that has one`,
+        `stream ${name} is new, and this node has no data directory for it: give the option data (--data FOLDER), or define it first on a node that has one`,
       );
     }
     await this.#checkSources(name, definition);

@@ -131,7 +131,7 @@ export const operations = [
       return takeHeavyRows(clock, follow(node.rpc, access.read, query, counted), input.limit);
     },
     commands: ['stream read'],
-    differs: 'needs the right `follow` for the stream; ask again with `from` for newer records',
+    differs: 'needs the `follow` permission for the stream; ask again with `from` for newer records',
   }),
   defineCommand({
     usage: 'stream read <stream>',
@@ -209,7 +209,7 @@ export const operations = [
         print({ sequence, repeated, ...withoutUndefined({ partition }) }, line);
       },
     },
-    differs: '`topic` needs the right `publish`',
+    differs: '`topic` needs the `publish` permission',
   }),
   defineOperation({
     ...manage,

@@ -9,7 +9,7 @@ export function reportMissingFiles(log: Log, stream: string, concerns: Concerns)
       kind: 'lost',
       subject: `files of stream ${stream}`,
       message: `Files with records from sequence ${log.missingFrom} on were deleted or replaced, and the stream has no other replica.`,
-      remedy: 'Find out what changes files in the data folder. Replicate the stream with the option copies.',
+      remedy: 'Find out what changes files in the data directory. Replicate the stream with the option copies.',
     });
   });
 }

@@ -151,7 +151,7 @@ export class StreamRecorder {
       subject: `the recording of stream ${this.#leader.name}`,
       message: `Events are not recorded: ${errorText(error)}`,
       remedy:
-        'Free up space on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
+        'Free up space on the disk or in the stream. Recording continues with the next event, and the stream shows a gap.',
     });
   }
 

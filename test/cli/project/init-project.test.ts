@@ -71,7 +71,7 @@ describe('scalebus init', () => {
 
   it('writes nothing if git would see the secrets, or if package.json is damaged', () => {
     write('package.json', '{');
-    assert.throws(() => initProject(folder, 1), /package\.json is no JSON/);
+    assert.throws(() => initProject(folder, 1), /package\.json is not valid JSON/);
     write('package.json', '{}');
     mkdirSync(join(folder, 'secrets'));
     write('secrets/.gitignore', '*.pem\n');

@@ -62,7 +62,7 @@ describe('the access of accounts', () => {
     };
     wrong({ hall1: { key, roles: ['hall'] } }, {}, /accounts\.hall1\.roles.*none is defined/);
     wrong({ hall1: { key, roles: ['toString'] } }, { hall: {} }, /give names of roles: hall/);
-    wrong({ hall1: { key, publish: '/device/**' } }, {}, /accounts\.hall1\.publish.*list of texts/);
+    wrong({ hall1: { key, publish: '/device/**' } }, {}, /accounts\.hall1\.publish.*array of strings/);
     wrong({ hall1: { key, publishes: ['/a'] } }, {}, /publishes/);
     wrong({ hall1: { key } }, { hall: { key } }, /roles\.hall/);
     wrong({ hub: key }, {}, /hub means the hub of an edge/);

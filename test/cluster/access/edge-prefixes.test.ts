@@ -76,7 +76,10 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     const edge = new LiveAccess(toAccess({ hall: { key, publish: ['/door/*'] } })).principalOf('hall');
     const send = (topic: string) => () => edge.require('edge-publish', topic);
     send('/door/front')();
-    assert.throws(send('/device/boiler/b1/online'), /hall lacks the right publish for "\/device\/boiler\/b1\/online"/);
+    assert.throws(
+      send('/device/boiler/b1/online'),
+      /hall lacks the permission publish for "\/device\/boiler\/b1\/online"/,
+    );
     assert.throws(send('/$tenant/acme/device/boiler/b1/online'), /only nodes say what has/);
   });
 

@@ -49,7 +49,7 @@ describe('a bus without a node', () => {
       /createLocalBus takes no option checkvalues; did you mean checkValues.+ name, hooks, checkValues/,
     ],
     [5, /the options of createLocalBus: give an object/],
-    [{ name: 5 }, /option name: give a text, not 5/],
+    [{ name: 5 }, /option name: give a string, not 5/],
     [{ hooks: { onpublish: () => undefined } }, /hooks takes no option onpublish; did you mean onPublish/],
     [{ clock: Date }, /option clock: give a clock/],
     [{ random: Math.random }, /option random: give a Random/],

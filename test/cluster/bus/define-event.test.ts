@@ -28,7 +28,7 @@ describe('defineEvent', () => {
     // @ts-expect-error -- the value has a wrong type
     throws(() => report.publish(bus, { site: 's', id: 'a' }, { tenths: '1' }), { code: 'invalid-value' });
     // @ts-expect-error -- a name is missing
-    throws(() => report.publish(bus, { site: 's' }, { tenths: 1 }), /give a text for \{id\}/);
+    throws(() => report.publish(bus, { site: 's' }, { tenths: 1 }), /give a string for \{id\}/);
     bus.publish('/s/a/report', 'hot');
     deepEqual(seen, ['invalid-value']);
   });

@@ -72,7 +72,7 @@ describe('the deny list of a cluster', () => {
       assert.equal(b.list.denies(client), true, value);
       await cluster.pass(1000);
     }
-    await assert.rejects(a.shared.deny({ by: 'address', value: '10.0.0.256' }), /no IP address/);
+    await assert.rejects(a.shared.deny({ by: 'address', value: '10.0.0.256' }), /not an IP address/);
   });
 
   it('survives a power failure, and a node that was away brings no removed entry back', async () => {

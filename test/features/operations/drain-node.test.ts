@@ -113,7 +113,7 @@ async function drainWhileCopying(staying: readonly string[], copyingMs: number):
 describe('the command drain, after the node has stopped', () => {
   it('says what the other nodes still lack', async () => {
     const notes = await drainWhileCopying(['a', 'b'], Infinity);
-    assert.match(notes.join(), /^c has stopped, but on a slots of devices are being copied: keep its data folder/);
+    assert.match(notes.join(), /^c has stopped, but on a slots of devices are being copied: keep its data directory/);
   });
 
   it('says nothing if they settle soon, or if only one is left', async () => {

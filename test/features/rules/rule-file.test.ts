@@ -57,12 +57,12 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a name that no expression knows',
     `${good}where: value.x > 1 && valu.y\n`,
-    `4:23: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: valu`,
+    `4:23: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: valu`,
   ],
   [
     'a name that only one of two patterns captures',
     'name: r\nfrom: [ "/a/{x}", "/b/{y}" ]\nwhere: x == "1"\nto: /b\n',
-    `3:8: expected one of value, topic, headers, source, nowMs (a text is written with quotes of its own: '"text"'), found Unknown variable: x`,
+    `3:8: expected one of value, topic, headers, source, nowMs (a string is written with quotes of its own: '"text"'), found Unknown variable: x`,
   ],
   [
     'a condition that is a number',
@@ -77,12 +77,12 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a fault on the second line of a block',
     `${good}where: |\n  value.x > 1 &&\n  velue.y\n`,
-    `6:3: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: velue`,
+    `6:3: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: velue`,
   ],
   [
     'a text without quotes of its own, deep in a select',
     `${good}select:\n  deep:\n    - unit: Celsius\n`,
-    `6:13: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: Celsius`,
+    `6:13: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: Celsius`,
   ],
   [
     'a time that is no number',
@@ -113,7 +113,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a brace that holds an unknown name',
     'name: r\nfrom: /a/{x}\nto: /b/{x}/{z}\n',
-    `3:13: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: z`,
+    `3:13: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: z`,
   ],
   [
     'a rule that would listen to itself',
@@ -145,12 +145,12 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a sentence without quotes of its own',
     `${good}select: { text: is hot }\n`,
-    `4:17: expected a text in quotes of its own: '"is hot"', found is hot`,
+    `4:17: expected a string in quotes of its own: '"is hot"', found is hot`,
   ],
   [
     'a number that is added to a text',
     `${good}select: '"a" + nowMs'\n`,
-    '4:10: expected string(…) around a number that is added to a text, found no such overload: string + double',
+    '4:10: expected string(…) around a number that is added to a string, found no such overload: string + double',
   ],
   [
     'a number with a comma',
@@ -171,7 +171,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a text in another script without quotes of its own',
     `${good}select: { text: 熱い }\n`,
-    `4:17: expected a text in quotes of its own: '"熱い"', found 熱い`,
+    `4:17: expected a string in quotes of its own: '"熱い"', found 熱い`,
   ],
   ['typographic quotes', `${good}where: value.x == “on”\n`, `4:19: expected straight quotes: " or ', found “`],
   ['full-width characters', `${good}where: value.x ＞ 1\n`, '4:16: expected >, found ＞'],
@@ -183,7 +183,7 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'a date without quotes of its own',
     `${good}select: { since: 2024-01-01 }\n`,
-    `4:18: expected a date as timestamp("2024-01-01T00:00:00Z"), or as a text with quotes of its own: '"2024-01-01"', found 2024-01-01`,
+    `4:18: expected a date as timestamp("2024-01-01T00:00:00Z"), or as a string with quotes of its own: '"2024-01-01"', found 2024-01-01`,
   ],
   [
     'a merged map',
@@ -193,9 +193,9 @@ const faulty: readonly (readonly [title: string, text: string, ...faults: string
   [
     'several things at once, each in its place',
     'name: r\nfrom: /a/{x}\nwhere: y\neveryMs: -1\nto: /b/{q}\n',
-    `3:8: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: y`,
+    `3:8: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: y`,
     '4:10: expected the least time between two outputs, such as 5s (a number above 0 with ms, s, m, h or d), found number -1',
-    `5:9: expected one of value, topic, headers, source, nowMs, x (a text is written with quotes of its own: '"text"'), found Unknown variable: q`,
+    `5:9: expected one of value, topic, headers, source, nowMs, x (a string is written with quotes of its own: '"text"'), found Unknown variable: q`,
   ],
 ];
 

@@ -83,7 +83,7 @@ describe('shared data at a graceful shutdown', () => {
     await startUsers(['a'], { data: '/data' });
     await start('b');
     await stop('a');
-    assert.match(warnings.join(), /stays in the data folder/);
+    assert.match(warnings.join(), /stays in the data directory/);
     await start('a', { data: '/data' });
     assert.equal(await read('b'), 'kept');
   });

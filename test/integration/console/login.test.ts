@@ -91,7 +91,7 @@ describe('logins of people and scripts', function suite() {
     assert.match((await run('retained ls', withToken((await create('root')).token))).out, /hall\/door.*open/);
     assert.match(
       (await run('retained ls', withToken((await create('viewer')).token))).out,
-      /needs the right subscribe/,
+      /needs the subscribe permission/,
     );
   });
 
@@ -134,7 +134,7 @@ describe('logins of people and scripts', function suite() {
     assert.deepEqual((await node.registry.list('/locks/job')).entries, []);
     assert.match(JSON.stringify(await client.as('root').json('audit')), /registry\/unlock/);
     const viewer = withToken((await create('viewer')).token);
-    assert.match((await run('registry lock job -- true', viewer)).notes, /lacks the right manage/);
+    assert.match((await run('registry lock job -- true', viewer)).notes, /lacks the permission manage/);
   });
 
   it('ends the command of a lock when its token is revoked, and closes no session of a node', async () => {
@@ -162,7 +162,7 @@ describe('logins of people and scripts', function suite() {
     });
     const copy = `registry copy --to ${target.address} --overwrite`;
     const some = withToken((await create('root', { rights: { manage: ['registry'] } })).token);
-    assert.match((await run(copy, some)).notes, /lacks the right manage for "resources"/);
+    assert.match((await run(copy, some)).notes, /lacks the permission manage for "resources"/);
     assert.match((await run(copy, withToken((await create('north')).token))).notes, /limited to some devices/);
     const { id, token } = await create('root');
     assert.match((await run(copy, withToken(token))).out, /keys are equal/);
@@ -174,12 +174,12 @@ describe('logins of people and scripts', function suite() {
   it('makes a backup and joins a group, with the rights for it', async () => {
     const backup = `backup ${join(home, 'backup')}`;
     const some = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*'] } })).token);
-    assert.match((await run(backup, some)).notes, /lacks the right manage for "resources"/);
-    assert.match((await run('sub /a/** --group g', some)).notes, /lacks the right subscribe/);
+    assert.match((await run(backup, some)).notes, /lacks the permission manage for "resources"/);
+    assert.match((await run('sub /a/** --group g', some)).notes, /lacks the permission subscribe/);
     const deep = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*/*'] } })).token);
-    assert.match((await run('sub /a/** --group g', deep)).notes, /lacks the right subscribe/);
+    assert.match((await run('sub /a/** --group g', deep)).notes, /lacks the permission subscribe/);
     const reader = withToken((await create('root', { rights: { subscribe: ['/**'] } })).token);
-    assert.match((await run('sub /a/b --group g', reader)).notes, /lacks the right manage/);
+    assert.match((await run('sub /a/b --group g', reader)).notes, /lacks the permission manage/);
     const member = run('sub /a/* --group g --count 1', some);
     await eventually('it has joined', () => node.bus.subscriptions().some(({ patterns }) => patterns.includes('/a/*')));
     node.bus.publish('/a/b', 'job');
@@ -210,7 +210,10 @@ describe('logins of people and scripts', function suite() {
     assert.match((await run('registry ls /plant', env)).out, /^\/plant\/a = 1 .*$/);
     assert.match((await run('registry voters status', env)).out, /leader/);
     assert.match((await run('registry voters add 127.0.0.1:1', env)).notes, /no member/);
-    assert.match((await run('registry ls', withToken((await create('viewer')).token))).notes, /lacks the right view/);
+    assert.match(
+      (await run('registry ls', withToken((await create('viewer')).token))).notes,
+      /lacks the permission view/,
+    );
   });
 
   it('sends no token in clear to another machine', async () => {

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import { connectGuest, createMqttGateway, createNode } from 'scalebus';
 
 describe('a guest that dials a port of another program', () => {
-  const noNode = { code: 'unavailable', message: /what listens there is no scalebus node/ };
+  const noNode = { code: 'unavailable', message: /what listens there is not a scalebus node/ };
 
   async function withServer(server: Server, run: (address: string) => Promise<void>): Promise<void> {
     server.listen(0, '127.0.0.1');

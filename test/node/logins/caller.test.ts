@@ -19,15 +19,15 @@ function createCaller(isExpired = false): Caller {
 describe('the refusal of a caller with an API token', () => {
   it('names the token if its maker has the right', () => {
     const caller = createCaller();
-    const message = /API token abc lacks the right view for "devices", although ann has it/;
+    const message = /API token abc lacks the permission view for "devices", although ann has it/;
     assert.throws(() => caller.require('view', 'devices'), { code: 'unauthorized', message });
     for (const pattern of ['/a', '/a/**']) {
-      assert.throws(() => caller.principal.requirePattern(pattern), /API token abc lacks the right subscribe/);
+      assert.throws(() => caller.principal.requirePattern(pattern), /API token abc lacks the permission subscribe/);
     }
   });
 
   it('names the maker if no token could have the right', () => {
-    assert.throws(() => createCaller().require('manage', 'devices'), /ann lacks the right manage/);
+    assert.throws(() => createCaller().require('manage', 'devices'), /ann lacks the permission manage/);
   });
 
   it('says that the token has ended', () => {

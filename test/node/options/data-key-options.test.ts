@@ -29,7 +29,7 @@ describe('the options for the data key', () => {
     wrong({ dataKey: 'SECRET' }, /dataKey.*32/);
     wrong({ dataKeyFile: 'key' }, /at least 32/, 'SECRET');
     wrong({ dataKeyFile: 'key' }, /at least 32/, '');
-    wrong({ data: '/srv/data', dataKeyFile: '/srv/data/..key' }, /outside the data folder/);
+    wrong({ data: '/srv/data', dataKeyFile: '/srv/data/..key' }, /outside the data directory/);
     wrong({ dataKey: key, dataKeyFile: 'key' }, /only one/);
     wrong({ earlierDataKeys: [earlier] }, /needs the option dataKey/);
   });

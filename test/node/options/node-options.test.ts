@@ -120,7 +120,7 @@ describe('node options', () => {
       );
     }
     const asNumber = { key: 4_711_471_147_114_711 } as object;
-    assert.throws(() => resolve(asNumber), /option key: give a text, or 32 bytes, not a value of type number/);
+    assert.throws(() => resolve(asNumber), /option key: give a string, or 32 bytes, not a value of type number/);
   });
 
   it('refuse an unknown name, and list the known ones', () => {
@@ -144,7 +144,7 @@ describe('node options', () => {
 
   it('refuse a single text as seeds', () => {
     const seeds = 'a:1' as unknown as string[];
-    assert.throws(() => resolve({ seeds }), /option seeds: give a list of texts, such as .+ not 'a:1'/);
+    assert.throws(() => resolve({ seeds }), /option seeds: give an array of strings, such as .+ not 'a:1'/);
   });
 
   it('refuse to listen for other machines without a key, and say what to give', () => {
@@ -199,16 +199,16 @@ function resolve(given: NodeOptions) {
 /** Values of another kind than the option's. */
 function kindless(): (readonly [string, unknown, string])[] {
   return [
-    ...['name', 'host', 'label'].map((option) => [option, 5, 'give a text, not 5'] as const),
+    ...['name', 'host', 'label'].map((option) => [option, 5, 'give a string, not 5'] as const),
     ...['insecure', 'joinRequired', 'exposeStacks', 'codeGeneration', 'compiledShapes'].map(
       (option) => [option, 'false', "give true or false, not 'false'"] as const,
     ),
     ['profile', 'lan', 'give local'],
     ['advertise', 5, 'give host:port'],
     ['engine', 5, "give 'scalebus' or"],
-    ['seeds', null, 'give a list of texts'],
+    ['seeds', null, 'give an array of strings'],
     ['nodes', 5, 'give a list of { name, address }'],
-    ['key', 5, 'give a text, or 32 bytes'],
+    ['key', 5, 'give a string, or 32 bytes'],
     ['tls', 'pem', 'give an object of key, cert, ca, mutual'],
     ['authenticate', {}, 'give a function'],
     ['metadata', 'x', 'give a Uint8Array'],
@@ -234,7 +234,7 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
       (joinTimeoutMs) => ['joinTimeoutMs', { joinTimeoutMs }, 'give a time from 1ms to 10m'] as const,
     ),
     ...['', 'x'.repeat(65), 'ä'.repeat(33)].map((label) => ['label', { label }, 'give 1 to 64 bytes'] as const),
-    ['key', { key: 'short' }, 'give 32 bytes, or a text of at least 16 characters'],
+    ['key', { key: 'short' }, 'give 32 bytes, or a string of at least 16 characters'],
     ['key', { key: new Uint8Array(31) }, 'give 32 bytes'],
     ...(['key', 'cert', 'ca'] as const).map(
       (part) => [`tls.${part}`, { tls: { ...pem, [part]: 'MIGHAgEAMBMG' } }, 'give a PEM text'] as const,
@@ -242,7 +242,7 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ['metadata', { metadata: new Uint8Array(memberMetadataBytesMax + 1) }, 'give at most'],
     ...kindless().map(([option, value, todo]) => [option, { [option]: value }, todo] as const),
     ['tls.key', { tls: {} as TlsOptions }, 'it is missing; give a PEM text'],
-    ['seeds[0]', { seeds: [5 as never] }, 'give a text'],
+    ['seeds[0]', { seeds: [5 as never] }, 'give a string'],
     ['nodes[0]', { nodes: [null as never] }, 'give an object of name, address'],
     ['nodes[0].address', { nodes: [{ name: 'a' } as never] }, 'it is missing; give host:port'],
     ['tls.mutual', { tls: { ...pem, mutual: 1 as unknown as boolean } }, 'give true or false'],

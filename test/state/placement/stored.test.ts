@@ -110,7 +110,7 @@ describe('placement with data folders', () => {
       await node.start();
       const placement = await node.parts.placement();
       const definition = { name: 'words', slots: 2, handle: () => ({ answer: textToBytes('') }) };
-      assert.throws(() => placement.join({ ...definition, slots: 4 }), /2 slots in the data folder/);
+      assert.throws(() => placement.join({ ...definition, slots: 4 }), /2 slots in the data directory/);
       const role = placement.join(definition);
       await placement.call({ role: 'words', key: 'k', body: textToBytes(''), timeoutMs: 50_000 });
       const texts = [0, 1].map((slot) =>

@@ -23,7 +23,7 @@ describe('commands for resources', function () {
     ['kind: mqtt-broker\nname: b\nlisten: 0.0.0.0:1883', /:8:1: .*other machines/],
     ['kind: mqtt-gateway\nname: b\nprotocol: meter.js', /:8:1: protocol: .*!file/],
     ['kind: mqtt-gateway\nname: b\nProtocol: tasmota', /:8:1: Protocol: write this field as protocol/],
-    ['kind: account\nname: e\nkey: short', /:8:1: key: give a text of at least 16 characters, not 5 characters$/],
+    ['kind: account\nname: e\nkey: short', /:8:1: key: give a string of at least 16 characters, not 5 characters$/],
     ['kind: account\nname: e\npasword: a very long secret text', /:8:1: pasword: there is no such field/],
     ['kind: account\nname: e\nkey: !hidden secret', /:8:6: .*write the value/],
     ['kind: account\nname: e\nkey: a very long secret text\nroles: [x]', /needs role\/x/],

@@ -379,7 +379,7 @@ describe('the replicas of a replicated stream', () => {
     await cluster.pass(8000);
     const { home: leader, copy } = await info('b');
     assert.deepEqual([leader, copy, files('c')], ['a', 'b', []]);
-    assert.doesNotMatch(warnings.join(), /goes on without its replica/);
+    assert.doesNotMatch(warnings.join(), /continues without its replica/);
   });
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }, { syncFailPercent: 100 }]) {

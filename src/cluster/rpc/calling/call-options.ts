@@ -182,5 +182,5 @@ function findSelectFault(select: unknown): ClusterError | undefined {
 }
 
 function findTextFault(option: string, value: unknown): ClusterError | undefined {
-  return value === undefined || typeof value === 'string' ? undefined : optionError(option, 'give a text', value);
+  return value === undefined || typeof value === 'string' ? undefined : optionError(option, 'give a string', value);
 }

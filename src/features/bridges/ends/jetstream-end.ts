@@ -196,7 +196,7 @@ function toSubject(topic: string): string {
   if (isWrong) {
     throw new ClusterError(
       'invalid-topic',
-      `${JSON.stringify(subject.slice(0, 100))} is no subject that a bridge may publish to`,
+      `${JSON.stringify(subject.slice(0, 100))} is not a subject that a bridge may publish to`,
     );
   }
   return subject;

@@ -12,7 +12,7 @@ export function readLz4Frame(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const reader = new ByteReader(bytes);
   const isFrame = reader.u32() === magic;
   const flags = reader.u8();
-  if (!isFrame || flags >> 6 !== 1 || (flags & hasDictionary) !== 0) throw new RangeError('this is no frame of LZ4');
+  if (!isFrame || flags >> 6 !== 1 || (flags & hasDictionary) !== 0) throw new RangeError('this is not an LZ4 frame');
   // The largest block, the size, and the checksum of the head.
   reader.skip((flags & hasContentSize) === 0 ? 2 : 10);
   const output = new ByteWriter(Math.min(bytesMax, 4 * bytes.length));

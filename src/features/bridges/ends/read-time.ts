@@ -25,7 +25,7 @@ export function readTime(value: unknown): ExactTime {
   if (time !== undefined && Math.abs(time.ms) <= 8.64e15) return time;
   throw new ClusterError(
     'invalid-value',
-    `${findShortJson(value)?.slice(0, 60) ?? 'a long value'} is no time: give milliseconds since 1970, or ISO 8601`,
+    `${findShortJson(value)?.slice(0, 60) ?? 'a long value'} is not a time: give milliseconds since 1970, or ISO 8601`,
   );
 }
 

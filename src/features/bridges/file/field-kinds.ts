@@ -40,7 +40,7 @@ function toolsOf({ options }: Reading): GroupTools {
 }
 
 /** A text that may be empty. */
-export const anyText = text({ least: 0, expected: 'a text, in quotes if it begins with a brace' });
+export const anyText = text({ least: 0, expected: 'a string, in quotes if it begins with a brace' });
 
 /** One text, or a list of texts. */
 export const texts = list(anyText, { single: true });
@@ -87,7 +87,7 @@ function toReader(parts: LateSecret, reading: Reading): ReadText {
   return () => resolveSecret(parts, (_source, name) => secrets.readPlaceholder(name));
 }
 
-const expected = 'a text, { env: NAME } or { file: PATH }';
+const expected = 'a string, { env: NAME } or { file: PATH }';
 
 /** Like `bridgeSecret`, for a value that reports may show. */
 export const lateText = converted(lateSecret({ expected }), toReader);

@@ -180,14 +180,14 @@ export function readDenyRecord(given: unknown): DenyRecord {
   );
   const by = kinds.find((kind) => kind === readField(given, 'by'));
   if (by === undefined) throw fault(`by is one of ${kinds.join(', ')}`);
-  if (!isText(value)) throw fault('the value is a text of 1 to 1024 characters');
+  if (!isText(value)) throw fault('the value is a string of 1 to 1024 characters');
   if (by === 'address' && findIpRange(value) === undefined) {
-    throw fault(`${value} is no IP address, and no range such as 10.0.0.0/8`);
+    throw fault(`${value} is not an IP address or a range such as 10.0.0.0/8`);
   }
   if (!isTime(changedMs) || !(untilMs === undefined || isTime(untilMs))) {
     throw fault('the end is a time in milliseconds since 1970');
   }
-  if (reason !== undefined && !isText(reason)) throw fault('the reason is a text of 1 to 1024 characters');
+  if (reason !== undefined && !isText(reason)) throw fault('the reason is a string of 1 to 1024 characters');
   return {
     by,
     value,

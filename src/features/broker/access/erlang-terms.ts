@@ -33,7 +33,7 @@ function readTerm(tokens: Tokens, depth: number): Term {
   if (next.startsWith('"')) return { kind: 'text', line, text: readText(tokens) };
   if (next.startsWith("'")) return { kind: 'atom', line, text: tokens.takeQuoted() };
   if (next === '#') throw tokens.fault('% before a comment');
-  if (!/^[a-z\d]/.test(next)) throw tokens.fault('a word in lower case, a text in straight quotes, { or [');
+  if (!/^[a-z\d]/.test(next)) throw tokens.fault('a word in lower case, a string in straight quotes, { or [');
   tokens.accept(next);
   return { kind: 'atom', line, text: next };
 }

@@ -39,7 +39,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return nextLogin;
     // The client hears only that its password is wrong.
     const explain = (reason: string): void =>
-      log.warn('a token has a right signature, but is not accepted', { clientId: clientId.slice(0, 200), reason });
+      log.warn('a token has a valid signature, but is not accepted', { clientId: clientId.slice(0, 200), reason });
     const refuse = (reason: string): BrokerAdmission => {
       explain(reason);
       return badCredentials;

@@ -52,7 +52,10 @@ function findUser(row: unknown, { clientId, user = '' }: ClientNames, { query }:
 async function isPassword(password: Uint8Array, row: unknown, { hash, saltPosition }: SqlLogin): Promise<boolean> {
   const [stored, salt] = [readField(row, 'password_hash'), readField(row, 'salt') ?? ''];
   if (typeof stored !== 'string' || typeof salt !== 'string') {
-    throw new ClusterError('invalid-options', 'the query of an SQL login must select password_hash and salt as texts');
+    throw new ClusterError(
+      'invalid-options',
+      'the query of an SQL login must select password_hash and salt as strings',
+    );
   }
   const check = findPasswordCheck(stored);
   if (check !== undefined) return check(password);

@@ -19,7 +19,7 @@ export function readJsonText(text: string, todo: string): unknown {
 
 /** Reads `{ "device": …, "entry": … }`. The name is not checked. */
 export function readJsonRow(text: string, what: string): { device: unknown; entry: DeviceEntry } {
-  const todo = `${what} is no JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
+  const todo = `${what} is not a JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
   const row = readJsonText(text, todo);
   if (!isRecord(row)) throw new ClusterError('invalid-value', todo);
   checkOptionNames(row, rowFields, what);

@@ -28,7 +28,7 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
   if (parent !== '' && (typeof parent !== 'string' || toName(parent) === name)) {
     throw optionError('parent', 'give product/id of another device', parent);
   }
-  if (typeof displayName !== 'string') throw optionError('displayName', 'give a text', displayName);
+  if (typeof displayName !== 'string') throw optionError('displayName', 'give a string', displayName);
   if (countDown([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
     const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
     throw new ClusterError('too-large', text);
@@ -59,7 +59,7 @@ function countDown(value: unknown, fieldsLeft: number, depth: number): number {
 /** Throws `invalid-options` unless all fields are texts. The message shows no value, because it may be a secret. */
 export function checkTexts(option: string, texts: unknown = {}): void {
   if (isFields(texts) && Object.values(texts).every((text) => typeof text === 'string')) return;
-  throw new ClusterError('invalid-options', `option ${option}: give an object whose values are texts`);
+  throw new ClusterError('invalid-options', `option ${option}: give an object whose values are strings`);
 }
 
 /** Applies a change: each label, setting and secret on its own. An empty text removes one. Returns `present` itself if nothing changes. */

@@ -146,7 +146,7 @@ function chooseStream(recording: readonly StreamInfo[], topic: string, tenant: s
   const own = preferred(recording, ({ name }) => findTenant(name) === tenant);
   const [found, ...others] = preferred(own, keepsPast).map(({ name }) => name);
   if (found === undefined) {
-    const remedy = 'switch the history on, define a stream, or give the option stream or bridge';
+    const remedy = 'enable the history, define a stream, or give the option stream or bridge';
     throw new ClusterError('not-found', `no stream records ${topic}: ${remedy}`);
   }
   if (others.length === 0) return found;

@@ -40,12 +40,12 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
   }
   checkTexts('labels', filter.labels);
   for (const option of ['product', 'parent', 'search', 'after'] as const) {
-    if (typeof (filter[option] ?? '') !== 'string') throw optionError(option, 'give a text', filter[option]);
+    if (typeof (filter[option] ?? '') !== 'string') throw optionError(option, 'give a string', filter[option]);
   }
   for (const option of ['devices', 'scope'] as const) {
     const texts: unknown = filter[option] ?? [];
     const isRight = Array.isArray(texts) && texts.length <= 1000 && texts.every((text) => typeof text === 'string');
-    if (!isRight) throw optionError(option, 'give a list of at most 1000 texts', texts);
+    if (!isRight) throw optionError(option, 'give a list of at most 1000 strings', texts);
   }
   for (const name of filter.devices ?? []) toName(name);
   checkStates(filter);

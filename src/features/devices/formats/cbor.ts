@@ -70,7 +70,7 @@ class CborReader {
 
   #readEntry(token: Token, depth: number): readonly [string, unknown] {
     const key = this.read(token, depth);
-    if (typeof key !== 'string' && typeof key !== 'number') throw new RangeError('a key is no text or number');
+    if (typeof key !== 'string' && typeof key !== 'number') throw new RangeError('a key is not a string or number');
     return [String(key), this.read(this.next(), depth)];
   }
 

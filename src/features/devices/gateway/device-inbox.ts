@@ -193,9 +193,9 @@ export class DeviceInbox {
     if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
       const [first] = [decoded].flat();
       if (first !== undefined && 'fault' in first) {
-        return this.#turnAway(message, `its first message is no login: ${first.why}`);
+        return this.#turnAway(message, `its first message is not a login: ${first.why}`);
       }
-      if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is no login');
+      if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is not a login');
     }
     return this.#onDecoded(message.child === undefined ? decoded : withParent(decoded, message.child), message);
   }

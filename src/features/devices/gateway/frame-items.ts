@@ -40,7 +40,7 @@ export function findDeviceByName(name: string | undefined): DeviceRef | undefine
 /** Throws if the frame is neither bytes nor a text. */
 export function frameToMessage(frame: unknown, topic: string): TransportMessage {
   const payload = typeof frame === 'string' ? textToBytes(frame) : frame;
-  if (!isBytes(payload)) throw new TypeError('a frame for a device must be a Uint8Array or a text');
+  if (!isBytes(payload)) throw new TypeError('a frame for a device must be a Uint8Array or a string');
   return { topic, payload, qos: 1, headers: {} };
 }
 
@@ -94,7 +94,7 @@ function toDevice(product: string, id: string | number | true, { device }: Speak
 function toName(field: string, value: unknown): string {
   const name = typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : value;
   if (typeof name === 'string' && name !== '' && name.length <= 64) return name;
-  throw new TypeError(`${field} must be a whole number, or a text of 1 to 64 characters`);
+  throw new TypeError(`${field} must be a whole number, or a string of 1 to 64 characters`);
 }
 
 function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object>): DecodedItem {

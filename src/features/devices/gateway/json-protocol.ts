@@ -71,7 +71,7 @@ export class JsonProtocol implements DeviceProtocol {
 
   encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault {
     if (!isName(command.name)) {
-      return { fault: 'topic-invalid', why: `the command name ${JSON.stringify(command.name)} is no topic level` };
+      return { fault: 'topic-invalid', why: `the command name ${JSON.stringify(command.name)} is not a topic level` };
     }
     const { id, input } = command;
     // JSON would make {} of a Map and null of NaN, and the device would get a command that nobody sent.

@@ -16,7 +16,7 @@ export function decodeQuestion(device: DeviceRef, name: string, input: unknown):
   if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
   const { id } = input;
   if (id !== undefined && typeof id !== 'number' && (typeof id !== 'string' || id.length > idLengthMax)) {
-    return { fault: 'payload-invalid', why: `the id of a question is a text of up to ${idLengthMax} characters` };
+    return { fault: 'payload-invalid', why: `the id of a question is a string of up to ${idLengthMax} characters` };
   }
   const asks = readInput(name, input);
   if ('fault' in asks) return asks;

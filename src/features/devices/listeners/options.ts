@@ -125,7 +125,7 @@ export const transportShapes = {
   ws: {
     ...forwarded,
     /** WebSocket: origins of web pages that may connect. @defaultValue none */
-    origins: list(text(), { expected: "a list of texts, such as ['https://example.com']" }),
+    origins: list(text(), { expected: "an array of strings, such as ['https://example.com']" }),
   },
   'tcp-client': {
     ...client,
@@ -157,7 +157,7 @@ export const transportShapes = {
      */
     clientId: text(),
     /** MQTT client: the topic filters to subscribe to. @defaultValue the filters of the protocol */
-    filters: list(text(), { expected: "a list of texts, such as ['meters/#']" }),
+    filters: list(text(), { expected: "an array of strings, such as ['meters/#']" }),
     /** MQTT client: the name of a shared subscription, by which several nodes divide the messages. */
     share: text(),
     /** MQTT client: the version of MQTT. @defaultValue '3.1.1' */

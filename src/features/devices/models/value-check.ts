@@ -83,7 +83,7 @@ export class ValueCheck {
 
   #text(value: unknown, { lengthMax = Infinity, oneOf }: ValueModel): unknown {
     if (oneOf !== undefined && (typeof value === 'number' || typeof value === 'boolean')) return String(value);
-    if (typeof value !== 'string') return this.#fail(value, 'not a text');
+    if (typeof value !== 'string') return this.#fail(value, 'not a string');
     return value.length > lengthMax ? this.#fail(value, `longer than ${lengthMax} characters`) : value;
   }
 

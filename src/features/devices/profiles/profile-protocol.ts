@@ -331,7 +331,7 @@ function holds(condition: Expression | undefined, scope: Scope): boolean {
 
 function toName(field: string, value: unknown): string {
   const name = Number.isSafeInteger(value) ? String(value) : value;
-  if (!isName(name)) throw wrong(field, `a text of 1 to ${nameLengthMax} characters`, value);
+  if (!isName(name)) throw wrong(field, `a string of 1 to ${nameLengthMax} characters`, value);
   return name;
 }
 

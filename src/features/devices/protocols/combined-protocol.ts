@@ -54,7 +54,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
     this.topics = this.#yielded.flatMap(({ topics = [] }) => topics);
     this.listAnnounced = protocols.find(({ listAnnounced }) => listAnnounced !== undefined)?.listAnnounced;
-    this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
+    this.#unknownTopic = { fault: 'topic-invalid', why: `it is not a topic of ${this.name}` };
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {

@@ -171,7 +171,7 @@ const accepted: DecodedItem = {
 
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
-  why: 'it is no topic of JetLinks, such as /{product}/{device}/properties/report',
+  why: 'it is not a topic of JetLinks, such as /{product}/{device}/properties/report',
 };
 
 /** Requests with a topic of their own, which is also the name of their command. */

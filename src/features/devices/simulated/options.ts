@@ -84,7 +84,7 @@ export const simulationFields = fields({
   /** The ids, instead of `prefix` and `first`. */
   devices: list(text(), { least: 1, most: devicesMax }),
   /** The password of all devices, or a function that returns it for an id. The user is `product/id`. */
-  password: either([secret(), callback<(id: string) => string | undefined>()], { expected: 'a text or a function' }),
+  password: either([secret(), callback<(id: string) => string | undefined>()], { expected: 'a string or a function' }),
   /** A device without a password gets one with this secret of its product. */
   productSecret: secret(),
   /** TLS options for `mqtts` and HTTPS downloads. */

@@ -54,7 +54,7 @@ export async function awaitSync(work: GuestWork, target: string, waitMs: number,
       throw new ClusterError('remote', `${who} refused; see scalebus device ls --wanted refused`);
     }
     if (clock.now() >= endMs || terminal.signal.aborted) {
-      throw new ClusterError('deadline-exceeded', `${text}; the cluster goes on without this command`);
+      throw new ClusterError('deadline-exceeded', `${text}; the cluster continues without this command`);
     }
     if (text !== shown) terminal.note(text);
     shown = text;

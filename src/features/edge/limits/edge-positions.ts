@@ -35,7 +35,7 @@ export class EdgePositions {
 
   /** Counts a position in a stream of the hub, unless it is known. Throws `protocol` or `overloaded`. */
   admit(edge: string, kind: keyof typeof positionBytes, stream: string, name: unknown): void {
-    if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a text`);
+    if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a string`);
     const named = this.#namedBy(edge);
     const key = [kind, stream, name].join(' ');
     if (named.keys.has(key)) return;

@@ -94,5 +94,5 @@ function readValue(value: unknown): HistoryValue {
 }
 
 function refuse(): never {
-  throw new ClusterError('invalid-value', 'the message is no change of a history');
+  throw new ClusterError('invalid-value', 'the message is not a change of a history');
 }

@@ -110,7 +110,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
     trouble: () => {
       const words = bridge.findTrouble();
       if (words !== undefined) return `it cannot write, so its messages wait in its queue: ${words}`;
-      const skip = `scalebus bridge skip ${name}.history gives up the oldest removal, and leaves its rows in the database`;
+      const skip = `scalebus bridge skip ${name}.history discards the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
         const fault = link.removals.findFault();
         if (fault !== undefined) return `${fault}. It retries, and records the other devices. ${skip}`;

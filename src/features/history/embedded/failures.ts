@@ -64,7 +64,7 @@ export class Failures {
       kind: 'stopped',
       subject: `the ${this.#work} of history ${streams.history}`,
       message: errorText(error),
-      remedy: `${this.lacksHeadroom ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work goes on by itself.`,
+      remedy: `${this.lacksHeadroom ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work continues automatically.`,
     });
   }
 

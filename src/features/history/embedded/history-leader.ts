@@ -225,7 +225,7 @@ export class HistoryLeader {
         const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
         if (compactor.lacksHeadroom && compactor.shortages >= shortagesMax) {
           compactor.owedUntil = next;
-          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is free space`;
+          const text = `history ${streams.history} is not compacted: ${why}. It resumes automatically when there is free space`;
           throw new ClusterError('disk-full', text);
         }
         if (clock.now() >= untilMs) {

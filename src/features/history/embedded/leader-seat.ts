@@ -82,7 +82,7 @@ export class LeaderSeat {
       if (tries === quietTries) logger.warn('a history cannot be opened', fields);
       else logger.debug('the leader of a history begins again', fields);
       if (tries >= quietTries && readField(reason, 'code') !== 'conflict') {
-        const remedy = 'Start the nodes that have its streams. It goes on by itself.';
+        const remedy = 'Start the nodes that have its streams. It resumes automatically.';
         clear = concerns.raise({
           kind: 'stopped',
           subject: `history ${streams.history}`,

@@ -96,5 +96,5 @@ function drop(readings: Readings, why: string): void {
 }
 
 const tooMany = `a report has more than ${readingLimits.readingsMax} readings`;
-const badPath = `a path is empty, is no valid Unicode, or has more than ${readingLimits.pathLengthMax} characters`;
-const badValue = `is no finite number, no integer of 64 bits, and no valid text of at most ${readingLimits.textBytesMax} bytes`;
+const badPath = `a path is empty, is not valid Unicode, or has more than ${readingLimits.pathLengthMax} characters`;
+const badValue = `is not a finite number, a 64-bit integer, or a valid string of at most ${readingLimits.textBytesMax} bytes`;

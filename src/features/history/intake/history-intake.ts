@@ -63,12 +63,12 @@ export class HistoryIntake {
     const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
     if (this.#isForeign(meaning) || hasDevice?.(meaning.device) === false) return nothing;
-    if (!hasFields(value)) return this.#drop(topic, 'its value is no object');
+    if (!hasFields(value)) return this.#drop(topic, 'its value is not an object');
     const { kind, device } = meaning;
     if (kind === 'points') return this.#takePoints(topic, device, value['points']);
     const given = value['timeMs'] ?? undefined;
     const timeMs = toTimeMs(given ?? event.timeMs);
-    if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is no time between 1970 and 2200');
+    if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is not a time between 1970 and 2200');
     this.#reportIfTooOld(event, kind, timeMs);
     const taken =
       kind === 'report'
@@ -109,7 +109,7 @@ export class HistoryIntake {
     const { kind, device } = meaning;
     const name = kind === 'command' || kind === 'alarm' ? value['name'] : meaning.name;
     if (typeof name !== 'string' || !isStorablePath(name)) {
-      return this.#drop(topic, `its name is no text of 1 to ${readingLimits.pathLengthMax} characters`);
+      return this.#drop(topic, `its name is not a string of 1 to ${readingLimits.pathLengthMax} characters`);
     }
     const stored = toEntryValue(valueOf(kind, value), kind !== 'event');
     if (stored.isCut) this.#drop(topic, `its value has more than ${readingLimits.textBytesMax} bytes, and is omitted`);

@@ -57,7 +57,10 @@ export function checkTextLength(length: number): void {
   const { textLengthMax } = historyLimits;
   if (length <= textLengthMax) return;
   const remedy = 'choose a longer `every`, or select fewer devices or properties';
-  throw new ClusterError('too-large', `the texts of the answer have more than ${textLengthMax} characters: ${remedy}`);
+  throw new ClusterError(
+    'too-large',
+    `the strings in the response have more than ${textLengthMax} characters: ${remedy}`,
+  );
 }
 
 /** Throws `too-large`, with what to change. */

@@ -72,7 +72,7 @@ function toReadings(fields: readonly (readonly [string, unknown])[]): [string, H
 function checkReading(path: string, value: unknown): [string, HistoryValue] {
   const stored = isValue(value) ? findStorable(value) : undefined;
   if (stored !== undefined) return [path, stored];
-  const wanted = `a finite number, an integer of 64 bits, true, false, or a text of at most ${readingLimits.textBytesMax} bytes`;
+  const wanted = `a finite number, an integer of 64 bits, true, false, or a string of at most ${readingLimits.textBytesMax} bytes`;
   throw invalid(`${path}: give ${wanted}, not ${describeGiven(value)}`);
 }
 

@@ -106,7 +106,7 @@ export function readEvery(given: unknown, zone: string): number | 'day' | 'week'
 export function readState(given: unknown): string | undefined {
   if (given === undefined) return undefined;
   if (typeof given === 'string' || typeof given === 'number' || typeof given === 'boolean') return String(given);
-  throw optionError('state', 'give a text, a number or a boolean', given);
+  throw optionError('state', 'give a string, a number or a boolean', given);
 }
 
 /** Throws `invalid-options`. */

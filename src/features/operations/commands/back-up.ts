@@ -18,7 +18,7 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const conditions = await waitForMembers(work);
   const nodes = findNodesWithData(work, conditions);
-  if (nodes.length === 0) throw new ClusterError('not-found', 'no node has a data folder; start nodes with --data');
+  if (nodes.length === 0) throw new ClusterError('not-found', 'no node has a data directory; start nodes with --data');
   const majority = await findMissingMajority(work, conditions);
   const lacks = majority === undefined ? listUnserved(conditions) : [majority];
   const facts = { lacks, recordedMs: lacks.length > 0 ? undefined : findRecordedMs(conditions) };
@@ -29,7 +29,7 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
   if (lacks.length > 0) {
     const todo =
       majority === undefined
-        ? 'start these nodes, or give them up with scalebus lose'
+        ? 'start these nodes, or declare them lost with scalebus lose'
         : 'it cannot be restored, so start them';
     const text = `${folder} is written, but lacks ${listNames(lacks)}: ${todo}, and make another backup`;
     throw new ClusterError('unavailable', text);
@@ -77,7 +77,7 @@ function findNodesWithData(work: GuestWork, conditions: Conditions): readonly st
   for (const [node, { storage, slots }] of conditions) {
     if (storage === 'folder') nodes.push(node);
     else if (storage === 'other' || slots > 0) {
-      work.terminal.note(`the state of ${node} is not in the backup, because it has no data folder`);
+      work.terminal.note(`the state of ${node} is not in the backup, because it has no data directory`);
     }
   }
   return nodes.toSorted();

@@ -35,7 +35,7 @@ export async function drainNode(work: GuestWork, name: string, waitMs: number): 
 
 /** A node also stops if its handover has not ended in time. Only the others can tell afterwards. */
 async function warnIfUnsettled({ guest, pause, terminal }: GuestWork, name: string): Promise<void> {
-  const advice = 'keep its data folder, and stop no other node until you have checked scalebus status';
+  const advice = 'keep its data directory, and stop no other node until you have checked scalebus status';
   try {
     let unsettled = await findUnsettled(guest, name);
     for (let waitedMs = 0; unsettled.length > 0 && waitedMs < settleMs; waitedMs += checkEveryMs) {

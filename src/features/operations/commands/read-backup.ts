@@ -34,7 +34,7 @@ export async function readBackup(root: string, signal: AbortSignal): Promise<Bac
     const [node = '', ...rest] = name.split('/');
     return rest.length === 0 ? [] : { name, node, path: rest.join('/') };
   });
-  if (files.length === 0) throw damage('it has no data folder');
+  if (files.length === 0) throw damage('it has no data directory');
   if (sums.has(factsFile)) await check(factsFile);
   return {
     ...toFacts(sums.has(factsFile) ? JSON.parse(await readFile(join(root, factsFile), 'utf8')) : { format: 1 }),

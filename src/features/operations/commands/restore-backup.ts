@@ -80,7 +80,7 @@ async function restoreCluster(
     throw new ClusterError('invalid-options', '--voter: the backup has no embedded registry');
   });
   work.print({ label, nodes, voters }, [
-    ...nodes.map((node) => `the data folder of ${node} is ${join(folder, node)}`),
+    ...nodes.map((node) => `the data directory of ${node} is ${join(folder, node)}`),
     ...votersToLines(voters, nodes),
     'add this line to the config file of each node:',
     `label: ${label}`,

@@ -337,7 +337,7 @@ function isCompiled(form: object): form is Compiled {
 function describeName(given: string, known: readonly string[], mayBeSecret: boolean): string {
   if (given.includes(':')) return 'a colon without a space after it';
   const isHidden = mayBeSecret && findMeant(given, known) === undefined;
-  return isHidden ? 'an unknown name without a value; put a text with a comma in quotes' : suggestName(given, known);
+  return isHidden ? 'an unknown name without a value; put a string with a comma in quotes' : suggestName(given, known);
 }
 
 function describeTimes({ least, most }: { readonly least: number; readonly most: number }): string {

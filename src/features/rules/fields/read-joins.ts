@@ -44,7 +44,7 @@ export function toKey(keyOf: RuleValue): RuleValue<string> {
     if (typeof key === 'number' || typeof key === 'bigint' || typeof key === 'boolean') return String(key);
     throw new ClusterError(
       'handler-failed',
-      `a key is a text or a number, and this one is ${key === null ? 'null' : typeof key}`,
+      `a key is a string or a number, and this one is ${key === null ? 'null' : typeof key}`,
     );
   };
 }

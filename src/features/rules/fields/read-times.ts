@@ -53,7 +53,7 @@ export function toEventTime(timeOf: RuleValue): RuleValue<number> {
     if (typeof timeMs === 'number' && timeMs >= 0) return Math.floor(timeMs);
     throw new ClusterError(
       'handler-failed',
-      'time needs milliseconds since 1970, or a text such as 2026-01-05T10:00:00Z',
+      'time needs milliseconds since 1970, or a string such as 2026-01-05T10:00:00Z',
     );
   };
 }

@@ -35,7 +35,7 @@ export function wait(expected: string): Kind<AlarmWait> {
       const given = timeOf(message);
       const timeMs = typeof given === 'string' ? findDurationMs(given) : undefined;
       if (timeMs !== undefined) return timeMs;
-      throw new ClusterError('handler-failed', `${field.name} needs a time with its unit as a text, such as "30s"`);
+      throw new ClusterError('handler-failed', `${field.name} needs a time with its unit as a string, such as "30s"`);
     };
   });
 }

@@ -66,11 +66,11 @@ export function placeOfTag(document: YamlDocument, node: ParsedNode): TextPlace 
 /** A node as an error message shows it. With `isSecret`, it shows only the type. */
 export function describe(node: ParsedNode | null | undefined, isSecret = false): string {
   if (node === null || node === undefined) return 'nothing';
-  if (isMap(node)) return node.items[0]?.value === null ? 'a map; a text that begins with { needs quotes' : 'a map';
+  if (isMap(node)) return node.items[0]?.value === null ? 'a map; a string that begins with { needs quotes' : 'a map';
   if (isSeq(node)) return 'a list';
   if (isAlias(node)) return 'an alias; rules take none';
   const { value, source } = node;
   if (value === null || value === '') return 'nothing';
   if (typeof value !== 'string') return isSecret ? `a ${typeof value}` : `${typeof value} ${source}`;
-  return isSecret || mayHoldSecret(value) ? 'a text' : JSON.stringify(value);
+  return isSecret || mayHoldSecret(value) ? 'a string' : JSON.stringify(value);
 }

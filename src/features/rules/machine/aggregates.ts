@@ -39,7 +39,7 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
     throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);
   }
   if (isLongNumber(input)) return Number(input);
-  const needed = kind === 'distinct' ? 'a text or a number' : 'a number (double(...) reads one from a text)';
+  const needed = kind === 'distinct' ? 'a string or a number' : 'a number (double(...) reads one from a string)';
   const given = typeof input === 'number' ? input : typeof input;
   throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
 }

@@ -187,7 +187,7 @@ export class SharedMutes {
       }
       await storage?.state.stored();
     } catch (error) {
-      if (this.#round % 12 === 0) logger.warn('mutes were not stored; free up space in the data folder', { error });
+      if (this.#round % 12 === 0) logger.warn('mutes were not stored; free up space in the data directory', { error });
     }
   }
 

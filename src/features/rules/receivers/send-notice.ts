@@ -122,7 +122,7 @@ async function post(
   { form, secrets, ...target }: { url: string; form: Form; secrets: UsedSecrets; tls?: ConnectTls },
 ): Promise<void> {
   if (!httpUrl.test(target.url) || !URL.canParse(target.url)) {
-    throw new ClusterError('invalid-options', `the address of ${settings.type} is no URL with http:// or https://`);
+    throw new ClusterError('invalid-options', `the address of ${settings.type} is not a URL with http:// or https://`);
   }
   const resolveHidden = async (secret: LateSecret): Promise<string> => secrets.keepWords(await secrets.resolve(secret));
   secrets.keepWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));

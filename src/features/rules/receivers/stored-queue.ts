@@ -84,7 +84,7 @@ const standbyMs = 1000;
 /** One failure is not worth a warning. */
 const failingMin = 2;
 const callKey = 'queue';
-const leftOut = 'a text that could not be sent is left out, because its alarm has changed';
+const leftOut = 'a notification that could not be sent is left out, because its alarm has changed';
 
 /** The role of a queue in placement. */
 export function queueToRole(kind: StoredQueueDeps['kind'], name: string): RoleName {

@@ -38,5 +38,5 @@ export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined
 export function findText(given: unknown, name: string, lengthMax: number): string | undefined {
   const text = readField(given, name) ?? undefined;
   if (text === undefined || (typeof text === 'string' && text.length <= lengthMax)) return text;
-  throw new ClusterError('invalid-value', `${name} must be a text of at most ${lengthMax} characters`);
+  throw new ClusterError('invalid-value', `${name} must be a string of at most ${lengthMax} characters`);
 }

@@ -59,7 +59,7 @@ export function readHttpTarget(
 function hideParts(field: FileField): FileField {
   const { report, expressions } = field.scope;
   if (field.node === undefined) {
-    const found = 'a name alone; put a text with a comma in quotes';
+    const found = 'a name alone; put a string with a comma in quotes';
     return field.with({ report: (place) => report(place, 'a header with its text', found) });
   }
   const expected = `an expression with one of ${expressions.names.join(', ')}`;

@@ -84,7 +84,7 @@ export class TotalTable {
       if (value !== null && Number.isNaN(number)) wrong = path;
     }
     if (wrong !== undefined) {
-      throw new ClusterError('handler-failed', `total: ${wrong} is no number, so it is left out`);
+      throw new ClusterError('handler-failed', `total: ${wrong} is not a number, so it is left out`);
     }
   }
 

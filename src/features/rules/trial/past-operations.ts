@@ -50,7 +50,7 @@ export const pastOperations = [
     answer: (input, { ask, caller }) => ask(tryPastWire, inScope(input, caller, 'view'), toTimeout(input)),
     relay: (input, request) => request.call(inScope(input, request.caller, 'view')),
     commands: ['rule try'],
-    differs: 'also needs the right to view devices',
+    differs: 'also needs permission to view devices',
   }),
   defineOperation({
     ...past,
@@ -61,7 +61,7 @@ export const pastOperations = [
     answer: (input, { ask, caller }) => ask(fillWire, inScope(input, caller, 'manage'), toTimeout(input)),
     relay: (input, request) => request.call(inScope(input, request.caller, 'manage')),
     commands: ['rule fill'],
-    differs: 'also needs the right to manage devices',
+    differs: 'also needs permission to manage devices',
   }),
   defineCommand({
     usage: 'rule fill <file>',

@@ -88,7 +88,7 @@ function readDevice(name: string, given: unknown): TrialDevice {
   };
   const labels = Object.entries(read('labels')).map(([label, text]) => {
     if (typeof text === 'string') return [label, text] as const;
-    throw refuse(`the label ${label} as a text`);
+    throw refuse(`the label ${label} as a string`);
   });
   return {
     labels: Object.fromEntries(labels),

@@ -53,11 +53,11 @@ export class RoleStore {
     const bytes = deps.state.table(this.#format.headTable).get(factsKey);
     this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readFacts(bytes);
     if (this.#facts.slots !== slots) {
-      const text = `role ${name} has ${this.#facts.slots} slots in the data folder, and ${slots} here: the number can never change`;
+      const text = `role ${name} has ${this.#facts.slots} slots in the data directory, and ${slots} here: the number can never change`;
       throw new ClusterError('invalid-options', text);
     }
     if (this.#facts.format > format) {
-      const text = `role ${name} has format ${this.#facts.format} in the data folder, but this program reads only ${format}: use the newer program`;
+      const text = `role ${name} has format ${this.#facts.format} in the data directory, but this program reads only ${format}: use the newer program`;
       throw new ClusterError('incompatible', text);
     }
   }
@@ -105,7 +105,7 @@ export class RoleStore {
     for (const { index, contents } of context.slots) this.#weights[index] = weigh(contents);
     if (slots > 0) {
       const text =
-        'the data folder lacks records of some slots, which come back from their other replicas: check the disk';
+        'the data directory lacks records of some slots, which come back from their other replicas: check the disk';
       this.#deps.logger.warn(text, { role: this.#role, slots });
     }
     this.#isWriting = true;

@@ -126,7 +126,7 @@ export class StoredFormat {
 
   #checked<T>(reader: ByteReader, value: T): T {
     if (reader.ok) return value;
-    const text = `this release cannot read role ${this.#role} in the data folder: use the release that wrote it, or an empty folder`;
+    const text = `this release cannot read role ${this.#role} in the data directory: use the release that wrote it, or an empty directory`;
     throw new ClusterError('incompatible', text);
   }
 }

@@ -84,7 +84,7 @@ export class ServiceDirectory {
       if (isDirectoryEntry(entry)) return entry;
       throw new ClusterError('invalid-value', 'a field is missing');
     } catch (error) {
-      this.#context.logger.warn('a key in the service directory is no instance and is ignored', { path, error });
+      this.#context.logger.warn('a key in the service directory is not an instance and is ignored', { path, error });
       return undefined;
     }
   }

@@ -44,7 +44,7 @@ export async function changeVoters(
   const address = addressToText(found);
   const before = [...(await voters.voters()).keys()];
   if (change === 'remove' && !before.includes(address)) {
-    throw new ClusterError('not-found', `${address} is no voter; the voters are ${before.join(', ')}`);
+    throw new ClusterError('not-found', `${address} is not a voter; the voters are ${before.join(', ')}`);
   }
   await voters.changeVoters(change, address);
   await showVoters(work, voters);

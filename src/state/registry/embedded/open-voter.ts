@@ -111,7 +111,7 @@ async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, err
   }
   if (!acceptDamage) {
     const todo =
-      'Restore the data folder from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
+      'Restore the data directory from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
     throw new ClusterError('damaged', `the data of the only voter is damaged: ${damage}. ${todo}`, { cause: error });
   }
   logger.error('the registry continues with the readable part of its data: confirmed writes may be gone', { damage });
@@ -171,7 +171,7 @@ function refuseMovedCopy({ firstVoters, address }: VoterDeps, data: VoterData): 
   if (firstVoters === 'self' || !firstVoters.includes(address) || stored.length < 2) return;
   if (!voters.some(({ id }) => id === data.id) || stored.some((one) => firstVoters.includes(one))) return;
   if ([...stored, address].some((one) => findIp(findAddress(one)?.host ?? '') === undefined)) return;
-  const difference = `this data folder has the voters ${stored.join(', ')}, but the options name ${firstVoters.join(', ')}`;
+  const difference = `this data directory has the voters ${stored.join(', ')}, but the options name ${firstVoters.join(', ')}`;
   const todo = 'prepare a backup for the new addresses with scalebus restore BACKUP FOLDER --voter NAME=HOST:PORT';
   throw new ClusterError('invalid-options', `${difference}: ${todo}`);
 }

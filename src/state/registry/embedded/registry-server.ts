@@ -19,8 +19,8 @@ const foundingMs = 200;
 const foundingQuietMs = 10_000;
 /** The faults after which a voter is opened again. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
-  'disk-full': 'free space on its disk, and it goes on by itself',
-  'disk-failed': 'check its disk; it goes on by itself when the disk works',
+  'disk-full': 'free space on its disk, and it resumes automatically',
+  'disk-failed': 'check its disk; it resumes automatically when the disk works',
 };
 
 function isDiskFault(error: unknown): error is ClusterError {
@@ -214,7 +214,7 @@ export class RegistryServer {
     if (storage !== undefined) return;
     throw new ClusterError(
       'invalid-options',
-      `node ${nodeName} needs a data folder to be a voter: add --data (in a program: data)`,
+      `node ${nodeName} needs a data directory to be a voter: add --data (in a program: data)`,
     );
   }
 

@@ -140,7 +140,7 @@ export class VoterChanges {
 
   async #add(address: string): Promise<void> {
     if (this.#deps.storage === undefined) {
-      throw refusal('the only voter has no data folder: start it with --data first');
+      throw refusal('the only voter has no data directory: start it with --data first');
     }
     const id = await this.#enlist(address);
     await this.#repeat(() => this.#admit({ id, address }));
@@ -150,7 +150,7 @@ export class VoterChanges {
     const status = await askStatus(this.#deps, address, 'enlist');
     if (status instanceof ClusterError) throw status;
     if (status.group === '' || status.group === this.#group) return status.voter;
-    throw refusal(`the node at ${address} is a voter of another registry: give it an empty data folder`);
+    throw refusal(`the node at ${address} is a voter of another registry: give it an empty data directory`);
   }
 
   #admit(voter: Voter): boolean {

@@ -23,7 +23,7 @@ export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string
       message: `It does not answer. The registry has ${answering} of its ${voters.length} voters, and needs ${majority}.`,
       remedy: hasMajority
         ? `Start its node or repair the network, and stop no other voter. If it is gone for good, run \`scalebus registry voters remove ${address}\`, and add another one.`
-        : 'Start its node with its data folder, or repair the network. The registry then goes on by itself.',
+        : 'Start its node with its data directory, or repair the network. The registry then resumes automatically.',
     };
   });
 }

@@ -82,7 +82,7 @@ export function readQuotasHere(host: FeatureHost, name: string): Readonly<Record
 /** The newest entries of the logins of a tenant, as the tenant sees them. */
 export async function reportAudit(host: FeatureHost, { name, search = '', limit }: AuditWish): Promise<AuditReport> {
   checkName(name);
-  if (typeof search !== 'string') throw optionError('search', 'give a text', search);
+  if (typeof search !== 'string') throw optionError('search', 'give a string', search);
   if (limit !== undefined) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
   const most = countRows(limit);
   const asked = await askTenantNodes(host, tenantWires.auditHere, { name, search, limit: most + 1 }, answerMs);

@@ -108,7 +108,7 @@ export class UsageLedger {
     try {
       const stored: unknown = JSON.parse(bytesToText(bytes));
       const figures = figureNames.map((name) => [name, Number(readField(stored, name) ?? 0)] as const);
-      if (figures.some(([, value]) => !Number.isFinite(value))) throw new TypeError('a figure is no number');
+      if (figures.some(([, value]) => !Number.isFinite(value))) throw new TypeError('a figure is not a number');
       this.#keep(addFigures(createRow(tenant, day), Object.fromEntries(figures)));
     } catch (error) {
       this.#faults.warn('a stored day of usage cannot be read, and is left out: check the disk', '', { key, error });

@@ -365,7 +365,7 @@ export class ConsumerCoordinator {
       kind: 'stopped',
       subject: consumerSubject(stream, this.name),
       message: `The consumer ${fault}: ${error.message}`,
-      remedy: 'Check the disks of the nodes that keep the stream. The consumer goes on by itself.',
+      remedy: 'Check the disks of the nodes that keep the stream. The consumer resumes automatically.',
     });
   }
 
@@ -470,7 +470,7 @@ export class ConsumerCoordinator {
         kind: 'stopped',
         subject: `dead letters of ${consumerSubject(stream, this.name)}`,
         message: `Event ${sequence} cannot go to the dead-letter stream, and later events of its key wait: ${errorText(error)}`,
-        remedy: 'Bring the dead-letter stream back, or free up space in it. The consumer goes on by itself.',
+        remedy: 'Bring the dead-letter stream back, or free up space in it. The consumer resumes automatically.',
       });
       const pauseMs = retryPauseMs(clock, { budget: 'dead letters', pause: buryAgainMs }, error);
       clock.setTimer(after(clock.now(), pauseMs), () => void this.#bury(sequence, attempt, reason, hasCrashed));

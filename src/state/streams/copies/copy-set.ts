@@ -534,8 +534,8 @@ export class CopySet {
     this.#leader.onChange();
     if (this.#wanted === 0 || isGrowing === true) return;
     const { logger, fileWarnings, clock } = this.#parts;
-    const why = 'no other node has a data folder that works';
-    if (!isFileStream(stream)) logger.warn(`a stream goes on without its replica: ${why}`, { stream });
+    const why = 'no other node has a data directory that works';
+    if (!isFileStream(stream)) logger.warn(`a stream continues without its replica: ${why}`, { stream });
     else if (fileWarnings.take(why, clock.now())) logger.warn(`each file is kept without its replica: ${why}`);
   }
 

@@ -43,7 +43,7 @@ export class BackgroundCheck {
       this.#dueMs = clock.now() + (this.#hasFoundDamage ? 10 * firstCheckMs : restMs);
       this.#hasFoundDamage = false;
     } catch (error) {
-      logger.info('the check of a stream for damage goes on later', { stream: this.#held.row.stream, error });
+      logger.info('the check of a stream for damage continues later', { stream: this.#held.row.stream, error });
       this.#dueMs = clock.now() + firstCheckMs;
     }
   }

@@ -50,7 +50,10 @@ export interface HeldRow extends StreamFacts {
 export function bytesToHeldRow(stream: string, bytes: Uint8Array): HeldRow {
   const row: unknown = JSON.parse(bytesToText(bytes));
   if (isHeldRow(row)) return row;
-  throw new ClusterError('incompatible', `a newer release wrote stream ${stream} in this data folder: update scalebus`);
+  throw new ClusterError(
+    'incompatible',
+    `a newer release wrote stream ${stream} in this data directory: update scalebus`,
+  );
 }
 
 function isHeldRow(row: unknown): row is HeldRow {

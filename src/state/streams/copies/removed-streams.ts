@@ -77,7 +77,7 @@ export class RemovedStreams {
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
     await held.save({ id: newId });
     const text =
-      'a stream goes on, because it was used after a removal that this node missed: remove it again if nobody needs it';
+      'a stream continues, because it was used after a removal that this node missed: remove it again if nobody needs it';
     this.#parts.logger.warn(text, { stream });
     return true;
   }

@@ -31,7 +31,7 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logg
   if (better.length > 0) return false;
   if (hasAll || away.length === 0) return true;
   if (mayWait) return false;
-  const text = 'a stream goes on without a node that may have more records; they are added when it is back';
+  const text = 'a stream continues without a node that may have more records; they are added when it is back';
   logger.warn(text, { stream: held.row.stream, node: away.join(', ') });
   return true;
 }

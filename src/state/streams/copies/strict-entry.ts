@@ -169,7 +169,7 @@ export class StrictEntry {
     concerns.raise({
       kind: 'lost',
       subject: `sequences of stream ${this.#stream}`,
-      message: `Node ${leader} went on as the leader although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
+      message: `Node ${leader} continued as the leader although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
       remedy: `Check the programs that store sequences of this stream or use expect. A restart of node ${self} clears this notice.`,
     });
   }
@@ -325,11 +325,11 @@ export class StrictEntry {
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
     const isShown = (node: string): boolean => away.includes(node) || others.working.includes(node);
     const isBest = awaited.every(isShown) && others.ahead.length === 0;
-    const alone = ` To go on with the records of ${self} for this stream alone, and give up any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+    const alone = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     const advice =
       away.length === 0
-        ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data folder. If its records are gone for good, stop it and ask again.`
-        : `Start ${nodes} with the old data folder. Give up a node only if its folder is lost, and the best replica that is left goes on: ` +
+        ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data directory. If its records are gone for good, stop it and ask again.`
+        : `Start ${nodes} with the old data directory. Declare a node lost only if its directory is gone, and the best replica that is left continues: ` +
           `scalebus lose ${away.join('; scalebus lose ')}.`;
     const remedy = isBest ? advice + alone : advice;
     this.#reportedIds = others.ids.join();
@@ -340,7 +340,11 @@ export class StrictEntry {
   #reportGivenUp(lost: readonly string[], succession: Succession | undefined): void {
     const next = succession?.history.next ?? 1;
     const { concerns, self, logger } = this.#parts;
-    logger.error('a strict stream goes on without nodes that are declared lost', { stream: this.#stream, lost, next });
+    logger.error('a strict stream continues without nodes that are declared lost', {
+      stream: this.#stream,
+      lost,
+      next,
+    });
     concerns.raise({
       kind: 'lost',
       subject: `end of stream ${this.#stream}`,
@@ -362,8 +366,8 @@ export class StrictEntry {
     concerns.raise({
       kind: 'at-risk',
       subject: `end of stream ${this.#stream}`,
-      message: `Node ${others.missing.join(' and ')} has lost its replica, and the registry is new. Node ${self} goes on at record ${history.next}, because no node seems to be away.`,
-      remedy: `If a node is away, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
+      message: `Node ${others.missing.join(' and ')} has lost its replica, and the registry is new. Node ${self} continues at record ${history.next}, because no node seems to be down.`,
+      remedy: `If a node is down, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
     });
     return true;
   }

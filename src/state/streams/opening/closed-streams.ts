@@ -50,7 +50,7 @@ export class ClosedStreams {
     try {
       store.write([...this.#listDeletions(name), { table: this.#removals.name, key: name, value: textToBytes(logId) }]);
     } catch (error) {
-      logger.debug('the removal of a stream would not go on after a restart', { stream: name, error });
+      logger.debug('the removal of a stream would not continue after a restart', { stream: name, error });
     }
   }
 

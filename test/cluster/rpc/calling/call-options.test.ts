@@ -52,15 +52,15 @@ describe('the options of calls', () => {
     [{ timeoutMs: '5' }, /timeoutMs: .* not '5'/],
     [{ signal: 5 }, /signal: give an AbortSignal, not 5/],
     [{ signal: { aborted: false } }, /signal: give an AbortSignal, not an object/],
-    [{ headers: { n: 1 } }, /headers\.n: give a text, not 1/],
-    [{ headers: { n: undefined } }, /headers\.n: give a text, not undefined/],
-    [{ headers: { n: {} } }, /headers\.n: give a text, not an object/],
-    [{ headers: null }, /headers: give an object of texts, not null/],
-    [{ headers: ['a'] }, /headers: give an object of texts, not an array/],
+    [{ headers: { n: 1 } }, /headers\.n: give a string, not 1/],
+    [{ headers: { n: undefined } }, /headers\.n: give a string, not undefined/],
+    [{ headers: { n: {} } }, /headers\.n: give a string, not an object/],
+    [{ headers: null }, /headers: give an object of strings, not null/],
+    [{ headers: ['a'] }, /headers: give an object of strings, not an array/],
     [{ select: 'nearest' }, /select: give one of local-first, .* not 'nearest'/],
-    [{ key: 5 }, /key: give a text, not 5/],
-    [{ node: 5 }, /node: give a text, not 5/],
-    [{ tags: 'a' }, /tags: give an object of texts, not 'a'/],
+    [{ key: 5 }, /key: give a string, not 5/],
+    [{ node: 5 }, /node: give a string, not 5/],
+    [{ tags: 'a' }, /tags: give an object of strings, not 'a'/],
   ];
 
   for (const [options, message] of wrongOptions) {
@@ -183,7 +183,7 @@ describe('the options of calls', () => {
     'a misspelt option of register': [() => caller.register(echo, given({}), given({ tag: {} })), /no option tag/],
     'tags that are no texts': [
       () => caller.register(echo, given({}), given({ tags: { a: 1 } })),
-      /tags\.a: give a text/,
+      /tags\.a: give a string/,
     ],
     'instances of a number': [() => caller.instances(given(5)), /contract: give what/],
     'an Observable that is none': [() => withOverflow(given(5), 'latest'), /source: give an Observable/],

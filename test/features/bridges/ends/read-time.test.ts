@@ -54,6 +54,6 @@ describe('the time of a value for a database', () => {
       Infinity,
       {},
     ];
-    for (const value of wrong) assert.throws(() => readTime(value), /is no time/);
+    for (const value of wrong) assert.throws(() => readTime(value), /is not a time/);
   });
 });

@@ -110,7 +110,7 @@ describe('an export of devices', () => {
     const rows = await read(lines.join('\r\n'), 'p');
     assert.match(
       JSON.stringify(rows),
-      /"p\/a".*"3: the line is no JSON.*"4: the line takes no option id.*"5: p\/a is also in line 1/,
+      /"p\/a".*"3: the line is not a JSON.*"4: the line takes no option id.*"5: p\/a is also in line 1/,
     );
     assert.doesNotMatch(JSON.stringify(rows), /hidden/);
     await assert.rejects(read('[{"device":"p/a"}]'), /JSON list/);

@@ -113,7 +113,7 @@ describe('a product', () => {
       ['fan', { on: true, x: 1 }, /no field 'x'/],
       ['write', { temperature: 1 }, /read-only/],
       ['write', { mode: 'max' }, /not one of eco, full/],
-      ['write', { mode: null }, /not a text/],
+      ['write', { mode: null }, /not a string/],
       ['read', ['x'], /no property 'x'/],
     ];
     for (const [name, input, why] of wrong) match(product.checkCommand(name, input).why ?? '', why);

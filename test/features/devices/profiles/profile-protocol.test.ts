@@ -113,8 +113,8 @@ describe('a profile', () => {
   it('names the place of each mistake', async () => {
     const mistakes: [string, RegExp][] = [
       ['a/{device}\n    reprot: value', /p.yaml:4:13: topics\[0\].reprot: there is no such field/],
-      ['a/{device}\n    event: alarm', /p.yaml:4:12: .*a text is written with quotes of its own/],
-      ['a/{device}\n    event: Tür offen', /p.yaml:4:12: .*a text in quotes of its own: '"Tür offen"'/],
+      ['a/{device}\n    event: alarm', /p.yaml:4:12: .*a string is written with quotes of its own/],
+      ['a/{device}\n    event: Tür offen', /p.yaml:4:12: .*a string in quotes of its own: '"Tür offen"'/],
       ['a/{device}\n    online: text = "up"', /expected == to compare/],
       ['a/{device}\n    online: !value.off', /p.yaml:4:.*needs quotes/],
       ['a/b\n    report: value', /p.yaml:3:12: .*name the device/],

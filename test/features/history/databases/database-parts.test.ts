@@ -87,7 +87,7 @@ describe('the parts of a history in a database', () => {
     ];
     for (const value of wrong) {
       for (const topic of [writeTopic, removeTopic]) {
-        assert.throws(() => findSentChange(topic, value), /no change of a history/);
+        assert.throws(() => findSentChange(topic, value), /not a change of a history/);
       }
     }
   });

@@ -211,7 +211,7 @@ describe('an embedded history on a tight disk', () => {
     for (let call = 0; call < 2; call += 1) {
       await assert.rejects(history.cluster.settle(history.store.compact(neverCancelled), 4000), {
         code: 'disk-full',
-        message: /history test is not compacted: only 0 of \d+ bytes of the disk.* goes on by itself/,
+        message: /history test is not compacted: only 0 of \d+ bytes of the disk.* resumes automatically/,
       });
     }
   });

@@ -393,7 +393,7 @@ describe('a workbook', () => {
     await assert.rejects(openDeviceFile(path, {}), /give --sheet with one of these sheets: Readings, Devices$/);
     assert.match(String((await read({ sheet: 'Readings' }))[0]), /names no time zone/);
     await writeFile(path, openpyxlFile.subarray(0, 900));
-    await assert.rejects(read({}), /is no workbook of the type .xlsx, or is damaged/);
+    await assert.rejects(read({}), /is not a workbook of the type .xlsx, or is damaged/);
   });
 
   it('reads the dates of Strict Open XML alike in every zone of the machine', async () => {

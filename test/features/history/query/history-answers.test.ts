@@ -157,7 +157,7 @@ describe('the answers of histories', () => {
     await write({ motor: { speed: 3, 'v1.2': { on: true }, none: null }, 'fan.speed': 4, list: [1, 2], none: null });
     const many = Object.fromEntries(Array.from({ length: 1001 }, (_, at) => [`k${at}`, at]));
     for (const [properties, message] of [
-      [{ motor: { speed: Number.NaN } }, /"motor.speed" is no finite number/],
+      [{ motor: { speed: Number.NaN } }, /"motor.speed" is not a finite number/],
       [{ ['m'.repeat(255)]: { speed: 1 } }, /256 characters/],
       [{ motor: {}, none: null }, /1 to 2000 readings/],
       [{ one: many, other: many }, /2000 readings/],

@@ -86,7 +86,7 @@ describe('the facts of a device in a rule', () => {
     for (const where of ['value.properties.t > settings.e', 'settings.e <= 5', 'labels.max < value.properties.t']) {
       const device = { settings: { e: '90 C' }, labels: { max: '5' } };
       const [line = ''] = await run(`${head}where: ${where}\nto: /out`, device, report('b1', { t: 1 }));
-      assert.match(line, /one side is a text: write double/);
+      assert.match(line, /one side is a string: write double/);
     }
     const [rule] = textToRules(`${head}where: settings.a == "90" && settings.d == "007"\nto: /out`, clock);
     assert.match(rule?.findDoubts().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);

@@ -103,7 +103,7 @@ describe('an alarm', () => {
       [['a/1', 'hall']],
     );
     await assert.rejects(rule.bus.request('/alarm/r/b/clear', {}), { code: 'not-found', message: /no alarm/ });
-    await assert.rejects(rule.bus.request('/alarm/r/a%2F1/clear', { by: 5 }), /by must be a text/);
+    await assert.rejects(rule.bus.request('/alarm/r/a%2F1/clear', { by: 5 }), /by must be a string/);
     await rule.bus.request('/alarm/r/a%2F1/clear', undefined);
     assert.deepEqual(await rule.changes(600_000), ['a/1 cleared']);
   });

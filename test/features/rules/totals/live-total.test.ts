@@ -78,7 +78,7 @@ describe('a total', () => {
     );
     const both = '/out {"sum":6,"avg":3,"min":1,"max":5,"n":2,"on":1}';
     assert.deepEqual(lines, [
-      '[handler-failed] total: m.w is no number, so it is left out',
+      '[handler-failed] total: m.w is not a number, so it is left out',
       both,
       both,
       '/out {"sum":5,"avg":5,"min":5,"max":5,"n":1}',

@@ -246,7 +246,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     }
     await cluster.settle(cluster.start('next', { data: 'data' }));
     await cluster.settle(cluster.start('foreign', { data: 'data', seeds: [], registry: true }));
-    await assert.rejects(change('add', 'plain'), /needs a data folder/);
+    await assert.rejects(change('add', 'plain'), /needs a data directory/);
     await assert.rejects(change('add', 'foreign'), /another registry/);
     await assert.rejects(change('remove', 'v0'), /last voter/);
     await change('add', 'next');

@@ -54,7 +54,7 @@ export function readBulkItem(item: unknown): Refusal | undefined {
 function describe({ status, text }: HttpAnswer): string {
   const detail =
     status < 400
-      ? 'a bridge follows no redirect, so give the final address'
+      ? 'a bridge does not follow redirects, so use the final URL'
       : text
           .slice(0, 300)
           .replaceAll(/[\s\p{Cc}]+/gu, ' ')

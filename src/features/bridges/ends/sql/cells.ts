@@ -117,5 +117,5 @@ function toTimeCell(value: unknown, { digits = 3, isDay }: ColumnType, dialect: 
 function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
   if (kind === 'binary') return bytes;
   if (isUtf8(bytes)) return bytes.toString();
-  throw new ClusterError('invalid-value', 'bytes that are no text need a column of a binary type');
+  throw new ClusterError('invalid-value', 'bytes that are not text need a column of a binary type');
 }

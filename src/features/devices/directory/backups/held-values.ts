@@ -142,7 +142,7 @@ export class HeldValues {
     const fields = { devices: left.length };
     try {
       await this.#saved.add(left);
-      logger.info('last values of devices wait in the data folder for the next start of this node', fields);
+      logger.info('last values of devices wait in the data directory for the next start of this node', fields);
       return true;
     } catch (error) {
       count('dropped');

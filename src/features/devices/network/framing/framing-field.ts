@@ -19,7 +19,7 @@ export const deviceFrameBytesMax = 16_777_216;
 
 /** A text, or bytes. */
 export const textOrBytes = either([text(), list(count({ least: 0, most: 255 })), bytes()], {
-  expected: String.raw`a text or bytes, such as "\r\n" or [0x7e]`,
+  expected: String.raw`a string or bytes, such as "\r\n" or [0x7e]`,
 });
 
 const delimiter = converted(textOrBytes, (given, { value }) => {

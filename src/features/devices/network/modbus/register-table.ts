@@ -76,7 +76,7 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
   const size = type === 'text' ? given.count : wordCounts[type];
   if (size === undefined) throw optionError(`${option}.count`, 'give the number of registers of the text', size);
   if (type === 'text' && order !== 'ABCD' && order !== 'BADC') {
-    throw optionError(`${option}.order`, 'give ABCD or BADC for a text', order);
+    throw optionError(`${option}.order`, 'give ABCD or BADC for a string', order);
   }
   checkInteger(`${option}.${area}`, given[area], 0, 65_536 - size);
   const writeCode = toWriteCode(`${option}.function`, given, size);

@@ -76,7 +76,7 @@ function valueToBytes({ name, count, type, scale, offset }: Register, value: unk
   if (type === 'text') {
     const text = typeof value === 'string' ? textToBytes(value) : undefined;
     const fits = text !== undefined && text.length <= 2 * count;
-    return fits ? Buffer.concat([text], 2 * count) : `${name} must be a text of at most ${2 * count} bytes`;
+    return fits ? Buffer.concat([text], 2 * count) : `${name} must be a string of at most ${2 * count} bytes`;
   }
   // A long integer is read as a text, so it can be written as one.
   const isLong = type.endsWith('int64') && scale === 1 && offset === 0;

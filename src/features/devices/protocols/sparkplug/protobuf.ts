@@ -128,7 +128,7 @@ const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** The error for bytes that do not follow the format. */
 export function damaged(): ClusterError {
-  return new ClusterError('protocol', 'it is no payload of Sparkplug B');
+  return new ClusterError('protocol', 'it is not a Sparkplug B payload');
 }
 
 /** The bytes of a field with an integer that is not negative, or with bytes of any length. */

@@ -175,7 +175,7 @@ const birthBytesMax = 64 * 1024 * 1024;
 const birthsFullText = 'the births of this connection take more than 64 MiB';
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
-  why: 'it is no topic of Sparkplug B, such as spBv1.0/{group}/NDATA/{node}',
+  why: 'it is not a topic of Sparkplug B, such as spBv1.0/{group}/NDATA/{node}',
 };
 
 interface Place {

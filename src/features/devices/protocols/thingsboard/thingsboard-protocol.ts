@@ -167,7 +167,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
 
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
-  why: 'it is no topic of ThingsBoard, such as v1/devices/me/telemetry',
+  why: 'it is not a topic of ThingsBoard, such as v1/devices/me/telemetry',
 };
 
 /** Firmware expects the status 200, not 204. */

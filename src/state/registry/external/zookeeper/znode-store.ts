@@ -9,7 +9,7 @@ import { anyVersion, multi, type Operation, operations, results, writePacket } f
 
 const readsAtOnce = 64;
 const lossText =
-  'the servers have lost data that this node has seen; give them their data back, or restart all nodes to go on with what they have';
+  'the servers have lost data that this node has seen; give them their data back, or restart all nodes to continue with what they have';
 const restoreText = 'the servers have come back with older data than this node has seen: restart all nodes';
 
 /** Reads and writes the znodes that docs/reference/formats.md describes. Call one method at a time. */

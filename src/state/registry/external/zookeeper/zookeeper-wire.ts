@@ -90,7 +90,7 @@ export class PacketSplitter {
     const packets = [];
     while (rest.length >= 4) {
       const end = 4 + new ByteReader(rest).u32();
-      if (end > packetBytesMax) throw new RangeError('this is no ZooKeeper server, or it needs TLS');
+      if (end > packetBytesMax) throw new RangeError('this is not a ZooKeeper server, or it needs TLS');
       if (end > rest.length) break;
       packets.push(new ByteReader(rest.slice(4, end)));
       rest = rest.subarray(end);

@@ -72,7 +72,7 @@ describe('the frames of RocketMQ', () => {
 
   it('are refused by their length, before their bytes come', () => {
     for (const start of ['HTTP', '\u0015\u0003\u0003\0', '\0\0\0\u0003']) {
-      assert.throws(() => new FrameSplitter().add(Buffer.from(start)), /no name server or broker of RocketMQ/);
+      assert.throws(() => new FrameSplitter().add(Buffer.from(start)), /not a name server or broker of RocketMQ/);
     }
   });
 

@@ -33,7 +33,7 @@ describe('CBOR', () => {
       [`${'81'.repeat(33)}01`, /deeper than 32/],
       [`${'c6'.repeat(5000)}01`, /deeper than 32/],
       [`9f${'a0'.repeat(70_000)}ff`, /more than 65536 items/],
-      ['a1 80 01', /no text or number/],
+      ['a1 80 01', /not a string or number/],
       ['82 01 ff', /out of place/],
     ] as const) {
       assert.match(JSON.stringify(readCbor(hex(bytes))), why);

@@ -25,7 +25,7 @@ describe('packets of ZooKeeper', () => {
 
   it('are refused if they announce more than they have, or come from another kind of server', () => {
     assert.throws(() => new PacketSplitter().add(writePacket([0x7fff_ffff, 'a'])).map(readTexts), RangeError);
-    assert.throws(() => new PacketSplitter().add(Buffer.from('HTTP/1.1 400')), /no ZooKeeper/);
+    assert.throws(() => new PacketSplitter().add(Buffer.from('HTTP/1.1 400')), /not a ZooKeeper/);
   });
 
   it('name the cause of a failed transaction', () => {

@@ -107,7 +107,7 @@ export class FrameSplitter {
       if (this.#frameBytes === undefined) {
         this.#frameBytes = reader.u32();
         if (this.#frameBytes < 4 || this.#frameBytes > frameBytesMax) {
-          throw new ClusterError('protocol', 'this is no name server or broker of RocketMQ, or it needs tls');
+          throw new ClusterError('protocol', 'this is not a name server or broker of RocketMQ, or it needs tls');
         }
         this.#start.reset();
       } else {

@@ -64,7 +64,7 @@ export class NameServers {
     if (answer.code === answers.notSupported) {
       throw new ClusterError(
         'unavailable',
-        `${hostToText(host)} is no name server: give port ${defaultPort}, not a broker`,
+        `${hostToText(host)} is not a name server: give port ${defaultPort}, not a broker`,
       );
     }
     return readRoute(requireOk(answer).body);

@@ -90,7 +90,7 @@ export class WriteTargets {
     for (const name of writable) if (this.#seen.size < brokersMax) this.#seen.add(name);
     if (this.#seen.size > Math.max(1, before)) {
       this.#parts.context.logger.warn(
-        'a topic of RocketMQ has several brokers: give them in the field brokers, or keys move if the bridge starts while one is away',
+        'a topic of RocketMQ has several brokers: give them in the field brokers, or keys move if the bridge starts while one is down',
         { topic, brokers: [...this.#seen] },
       );
     }

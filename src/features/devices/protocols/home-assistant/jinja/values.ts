@@ -66,7 +66,7 @@ export function toText(value: unknown): string {
 /** A text to search for. JavaScript needs quadratic time for a long one. */
 export function toSought(value: unknown): string {
   const text = toText(value);
-  if (text.length > 250) throw failure('it searches for a text of more than 250 characters');
+  if (text.length > 250) throw failure('it searches for a string of more than 250 characters');
   return text;
 }
 
