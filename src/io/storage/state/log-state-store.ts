@@ -26,7 +26,13 @@ export class LogStateStore implements StateStore, TableOwner {
   usesReserve: StateStore['usesReserve'];
   readonly #log: SegmentLog;
   readonly #logger: Logger;
+  /** The tables that have keys. */
   readonly #tables = new Map<string, MemoryTable>();
+  /** All tables. An empty one lives only while a caller holds it, because each deleted rule leaves one for each of its slots. */
+  readonly #weakTables = new Map<string, WeakRef<MemoryTable>>();
+  readonly #finalizer = new FinalizationRegistry<string>((name) => {
+    if (this.#weakTables.get(name)?.deref() === undefined) this.#weakTables.delete(name);
+  });
   readonly #reserve = new StateReserve(this.#tables);
   readonly #memory = new ValueMemory();
   readonly #writer = new ByteWriter(1024);
@@ -79,11 +85,11 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   table(name: string): StateTable {
-    return this.#tables.get(name) ?? this.#newTable(name);
+    return this.#tables.get(name) ?? this.#emptyTable(name);
   }
 
   *tables(): Iterable<string> {
-    for (const [name, { size }] of this.#tables) if (size > 0 && name !== noteTable) yield name;
+    for (const name of this.#tables.keys()) if (name !== noteTable) yield name;
   }
 
   write(changes: readonly StateChange[], limit: 'checked' | 'exempt' | 'reserve' = 'checked'): void {
@@ -186,13 +192,15 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   #set(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
-    const table = this.#tables.get(name) ?? this.#newTable(name);
+    const table = this.#tables.get(name) ?? this.#emptyTable(name);
     const { values } = table;
     const old = values.get(key);
     const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, old?.length);
     if (old !== undefined) this.#memory.release(old);
     if (value === undefined) values.delete(key);
     else values.set(key, this.#memory.store(value, sequence));
+    if (values.size === 0) this.#tables.delete(name);
+    else if (values.size === 1) this.#tables.set(name, table);
     table.bytes += growth;
     this.#liveBytes += growth;
   }
@@ -203,9 +211,12 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#apply(name, key, value, sequence);
   }
 
-  #newTable(name: string): MemoryTable {
+  #emptyTable(name: string): MemoryTable {
+    const held = this.#weakTables.get(name)?.deref();
+    if (held !== undefined) return held;
     const table = new MemoryTable(name, this);
-    this.#tables.set(name, table);
+    this.#weakTables.set(name, new WeakRef(table));
+    this.#finalizer.register(table, name);
     return table;
   }
 
