@@ -60,6 +60,11 @@ export function readMemory(): { residentBytes: number; externalBytes: number; li
   };
 }
 
+/** The flags that Node.js was started with. V8 also accepts underscores in their names, which are hyphens here. */
+export function readNodeFlags(): string {
+  return [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-');
+}
+
 function readResidentBytes(): number {
   try {
     return process.memoryUsage.rss();
@@ -77,7 +82,6 @@ function readOldBytes(): number {
 
 /** The limit that V8 reports includes the young objects, which matters in a small heap. */
 function findLimitBytes(): number {
-  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
-  const megabytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
+  const megabytes = Number([...readNodeFlags().matchAll(/--max-old-space-size=(\d+)/g)].at(-1)?.[1] ?? 0);
   return Math.min(getHeapStatistics().heap_size_limit, megabytes > 0 ? megabytes * 2 ** 20 : Infinity);
 }

@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { builtCommand } from './built-package.js';
+
+/**
+ * For each of the given loads of the event loop, it allocates until two full collections have passed, and keeps the last 64 MB.
+ * It prints the largest sizes during the last load, in MiB, and ends the process before the node starts.
+ */
+const workload = `
+import { getHeapSpaceStatistics } from 'node:v8';
+import { constants } from 'node:perf_hooks';
+const kept = [];
+let young, old, collections;
+new PerformanceObserver((list) => {
+  collections += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length;
+}).observe({ entryTypes: ['gc'] });
+for (const utilization of process.env.LOADS.split(',').map(Number)) {
+  performance.eventLoopUtilization = () => ({ utilization, active: 10_000 * utilization, idle: 10_000 * (1 - utilization) });
+  young = old = collections = 0;
+  for (let count = 0; count < 60_000 || collections < 2; count += 1) {
+    kept[count % 8000] = new Array(1000);
+    if (count % 100 > 0) continue;
+    await new Promise(setImmediate);
+    for (const space of getHeapSpaceStatistics()) {
+      if (space.space_name === 'new_space') young = Math.max(young, space.space_size);
+      if (space.space_name === 'old_space') old = Math.max(old, space.space_used_size);
+    }
+  }
+}
+process.stdout.write([young >> 20, old >> 20].join(), () => process.exit());
+await new Promise(() => undefined);`;
+
+/** The garbage that survives an incremental collection depends on the speed of the machine. */
+const atomic = ['--no-incremental-marking', '--single-threaded-gc'];
+
+const programs = ['NODE_20', 'NODE_22', 'NODE_24'].flatMap((name) => process.env[name] ?? []);
+
+for (const program of programs.length > 0 ? programs : [process.execPath]) {
+  describe(`the heap of scalebus node on ${program}`, () => {
+    let folder: string;
+
+    before(() => {
+      folder = mkdtempSync(join(tmpdir(), 'scalebus-heap-'));
+      writeFileSync(join(folder, 'workload.mjs'), workload);
+    });
+
+    after(() => rmSync(folder, { recursive: true }));
+
+    async function measure(
+      loads: readonly number[],
+      flags: readonly string[],
+      options = '',
+    ): Promise<{ young: number; old: number }> {
+      const words = [
+        '--max-old-space-size=4096',
+        ...flags,
+        builtCommand(),
+        'node',
+        '--load',
+        join(folder, 'workload.mjs'),
+      ];
+      const env = { LOADS: loads.join(), NODE_OPTIONS: options };
+      const { stdout, stderr } = await promisify(execFile)(program, words, {
+        env,
+        timeout: 60_000,
+        killSignal: 'SIGKILL',
+      });
+      assert.equal(stderr, '');
+      const [young = NaN, old = NaN] = stdout.split(',').map(Number);
+      return { young, old };
+    }
+
+    it('keeps little free memory', async () => {
+      const { young, old } = await measure([0], atomic);
+      assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
+    });
+
+    it('grows freely while the node is busy', async () => {
+      const { young, old } = await measure([0, 1], atomic);
+      assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+    });
+
+    it('has a small young generation again after a busy time', async () => {
+      const { young } = await measure([1, 0, 0], []);
+      assert.ok(young <= 50, `${young} MiB young`);
+    });
+
+    it('has the size that the user has set', async () => {
+      const { young } = await measure([0], atomic, '--max_semi_space_size=32');
+      assert.ok(young > 50, `${young} MiB young`);
+    });
+  });
+}
