@@ -1,6 +1,7 @@
 /** A node of the plant, from the bundled package. */
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
+import { sizeHeap } from '../../src/io/nodejs/size-heap.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
@@ -31,6 +32,8 @@ export interface NodeSetup extends NodeSettings {
 export const roles: Roles = {
   node: async ({ index, ports, mqttPort, data, ...settings }: NodeSetup): Promise<Actor> => {
     const { hasHistory = false, hasStream = true, partitions = 1, lingerMaxMs, entry = packageEntry } = settings;
+    // As `scalebus node` does, which it did not in 0.2.0.
+    if (entry === packageEntry) sizeHeap();
     const scalebus = (await import(pathToFileURL(entry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
     const cluster =
