@@ -9,7 +9,7 @@ import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, type Program, Programs } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 
-const page = 'docs/reference/registry-servers.md';
+const page = 'docs/guide/registry-servers.md';
 
 describe('the page about the registry in other servers', () => {
   it('works as typed, and the keys move on to MariaDB and to a voter', async function guide() {

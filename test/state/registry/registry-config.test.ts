@@ -18,7 +18,7 @@ async function read(content: string | Uint8Array): Promise<RegistryOptions> {
 describe('the registry block of an application.yaml', () => {
   it('is read as the reference shows it', async () => {
     for (const type of ['zookeeper', 'etcd', 'mysql', 'postgresql']) {
-      assert.equal((await read(readNamedBlock('docs/reference/registry-servers.md', type))).type, type);
+      assert.equal((await read(readNamedBlock('docs/guide/registry-servers.md', type))).type, type);
     }
   });
 
