@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { type ClusterNode, createConsole, type NodeConsole } from '../../src/index.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { Consoles } from '../integration/console/console-fixture.js';
+import { GuideReader, untilPrinted } from '../integration/guides/guide-reader.js';
 import { eventually } from '../integration/process-fixture.js';
 import { createToken, password } from './languages/shop-cluster.js';
 import { skipWithout } from './needs.js';
@@ -84,5 +85,42 @@ describe('the examples of workers.md', function examples() {
     writeFileSync(path, text.replace(usualUrl, server.url));
     await import(pathToFileURL(path).href);
     assert.equal((await wait('first')).result, 42);
+  });
+});
+
+describe('the first worker of workers.md', function first() {
+  this.timeout(300_000);
+  before(function needs() {
+    skipWithout(this, ['python3', '--version']);
+  });
+  const reader = new GuideReader(guide);
+
+  async function runWorker(token: string): Promise<void> {
+    const [start, info] = reader.lines('start', 2);
+    await reader.save('double.py', reader.block('double.py'));
+    const worker = await reader.open(`SCALEBUS_TOKEN=${token} python3 -u double.py`);
+    await reader.type(start);
+    await untilPrinted(worker, /^\{'result': 42\} ok$/m);
+    await reader.repeat(info, /done[^]*\b42\b/);
+  }
+
+  it('runs a job without a login', async () => {
+    await reader.node(reader.block('node'));
+    await runWorker('');
+  });
+
+  it('runs a job with the token of a new account', async () => {
+    const [add, login] = reader.lines('account', 2);
+    await reader.node(reader.block('node'));
+    reader.secrets.push(password, password);
+    await reader.type(add);
+    const url = await reader.local(`${usualUrl}/api/jobs`);
+    await eventually('the console asks for a login', async () => (await fetch(url)).status === 401);
+    delete reader.env['SCALEBUS_NODE'];
+    reader.secrets.push(password);
+    await reader.type(login);
+    reader.secrets.push(password);
+    const [token = ''] = (await reader.type(reader.block('token'))).split('\n');
+    await runWorker(token);
   });
 });
