@@ -1,4 +1,4 @@
-/** The recipes of the reference to alarms, with their expressions as the page has them. */
+/** The recipes of the guide to alarms, with their expressions as the page has them. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { DeviceState } from '../../../src/features/devices/api/device.js';
@@ -9,7 +9,7 @@ import { readNamedBlock } from '../../docs/snippets.js';
 import { LocalRule } from './state/local-rule.js';
 import { outputsOf } from './trial-fixture.js';
 
-const page = 'docs/reference/alarms.md';
+const page = 'docs/guide/alarms.md';
 const minuteMs = 60_000;
 const head = 'name: boiler-hot\nfrom: /device/boiler/{device}/message/property/report\neach: device\n';
 const hot = `${head}alarm: { raise: value.properties.temperature > 80 }\n`;
@@ -34,7 +34,7 @@ async function textsOf(...trial: Parameters<typeof outputsOf>): Promise<string[]
 
 describe('the recipes for alarms', () => {
   it('find a stuck value and a silent device, until the value changes', async () => {
-    const rule = await LocalRule.start(`${head}${quoted('where: previous')}\n${quoted('alarm: { silent')}`);
+    const rule = await LocalRule.start(readNamedBlock(page, 'stuck'));
     const send = (id: string, level: number): void =>
       void rule.bus.publish(`/device/boiler/${id}/message/property/report`, { properties: { level } });
     send('silent', 1);
@@ -49,8 +49,7 @@ describe('the recipes for alarms', () => {
   });
 
   it('find a device that is gone for five minutes, until it is back or unknown', async () => {
-    const lines = ['from: /device-state/boiler', 'each: device', "alarm: { raise: 'value.state"].map(quoted);
-    const rule = await LocalRule.start(`name: gone\n${lines.join('\n')}`);
+    const rule = await LocalRule.start(readNamedBlock(page, 'offline'));
     const send = (id: string, state: DeviceState): void =>
       void rule.bus.publish(stateTopic({ product: 'boiler', id }), { state });
     send('closed', 'offline');

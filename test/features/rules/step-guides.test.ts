@@ -28,6 +28,21 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
     '/hot/b1 {"boiler":"b1","celsius":88}',
   ],
   'hot-average': [[boiler('b1', 79), boiler('b1', 85), boiler('b2', 80)], '/hot/b1 {"celsius":82,"samples":2}'],
+  'add-room': [[mqtt('raw/hall', '{"t":1}')], '/mqtt/clean/hall {"t":1,"room":"hall"}'],
+  'running-total': [
+    [2, 3].map((liters) => report('meter/a', { liters })),
+    '/water/a {"total":2}',
+    '/water/a {"total":5}',
+  ],
+  'event-time': [
+    [70, 80].map((temperature, index) => ({
+      ...boiler('b1', temperature, Date.UTC(2026, 0, 5, 11)),
+      value: { timeMs: Date.UTC(2026, 0, 5, 10, 1 + 5 * index), properties: { temperature } },
+    })),
+    '/average/b1 {"celsius":70}',
+    '/average/b1 {"celsius":80}',
+  ],
+  'pipe-loss': [[report('meter/m1', { flow: 9 }), report('meter/m2', { flow: 7 })], '/pipe/loss {"loss":2}'],
   'hot-limit': [
     [boiler('b1', 85), boiler('b2', 85), boiler('b1', 95, 400_000)],
     '/hot/b2 {"celsius":85,"site":null}',

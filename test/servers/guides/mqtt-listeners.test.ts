@@ -66,7 +66,9 @@ describeGuide('mqtt-broker', (reader, real) => {
     }
     assert.equal(await codeOf(real.connect(await reader.local('mqtts://127.0.0.1:1884'), { ca })), 0x86);
   });
+});
 
+describeGuide('mqtt-sessions', (reader) => {
   it('learn the address of a client from the load balancer, and do not log its health checks', async () => {
     reader.env['SCALEBUS_KEY'] = 'the secret of this cluster';
     const node = await startNode(reader, reader.block('balanced.yaml').replaceAll('10.0.0.', '127.0.0.'));

@@ -26,7 +26,9 @@ describeGuide('mqtt-broker', (reader) => {
     await untilPrinted(client, /^21\.5$/m);
     await untilPrinted(bus, /^\/mqtt\/room\/kitchen /m);
   });
+});
 
+describeGuide('mqtt-sessions', (reader) => {
   it('give a client its message on another node after its own was killed', async () => {
     const [a, b, c] = reader.lines('cluster', 3);
     const killed = await reader.node(a, 'process');

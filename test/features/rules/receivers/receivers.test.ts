@@ -68,7 +68,7 @@ describe('a receiver', () => {
     const labels = { name: 'Office 2.14', site: 'north' };
     await site.plant.settle(site.plant.node('a').devices.put('room/o214', { labels }));
     await site.send(topic.replace('{id}', 'o214'), { properties: { co2: 1864 } }, 920_000);
-    assert.equal(toShape(textsOf(site).join()), toShape(readNamedBlock('docs/guide/alarms.md', 'reason').trim()));
+    assert.equal(toShape(textsOf(site).join()), toShape(readNamedBlock('docs/guide/receivers.md', 'reason').trim()));
   });
 
   it('counts the alarms of a backlog that have ended before its message', async () => {
@@ -107,15 +107,14 @@ describe('a receiver', () => {
     const site = await ReceiverSite.start();
     actionServicesOf(site.plant.node('a')).readSecret = async () => 'https://chat.test/slack';
     await site.apply(
-      ...['receivers', 'leak'].map((name) =>
-        readNamedBlock('docs/guide/alarms.md', name).replace(/^name: leak/, 'kind: rule\n$&'),
-      ),
+      readNamedBlock('docs/guide/receivers.md', 'receivers'),
+      `kind: rule\n${readNamedBlock('docs/guide/alarms.md', 'leak')}`,
     );
     for (let id = 1; id <= 300; id += 1) {
       site.plant.node('a').bus.publish(`/device/leak/k${id}/message/property/report`, { properties: { wet: true } });
     }
     await site.plant.pass(30_000);
-    const [head = '', line = ''] = readNamedBlock('docs/guide/alarms.md', 'burst').split('\n');
+    const [head = '', line = ''] = readNamedBlock('docs/guide/receivers.md', 'burst').split('\n');
     assert.deepEqual(
       textsOf(site).map((text) => text.split('\n')[0]),
       [head],
