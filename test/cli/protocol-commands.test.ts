@@ -20,9 +20,9 @@ describe('scalebus protocol and product', () => {
     const terminal = new KeptTerminal();
     return [await createProgram(terminal).run(args), [...terminal.lines, ...terminal.notes].join('\n')] as const;
   };
-  const block = (page: string, name: string) => readNamedBlock(`docs/reference/${page}.md`, name);
+  const block = (page: string, name: string) => readNamedBlock(`docs/guide/${page}.md`, name);
 
-  it('prints what the reference shows', async () => {
+  it('prints what the guide shows', async () => {
     const args = ['--topic', 'meters/m1/data', '--hex', '08 fd 01', '--command', 'relay', '--input', 'false'];
     deepEqual(await run('protocol', 'try', save('meter.yaml', block('profiles', 'profile')), ...args), [
       0,

@@ -14,7 +14,7 @@ import { ShellJobs } from './shell-jobs.js';
 
 const guideLines = (program: string, address: string): string[] =>
   ['http', 'coap', 'dtls']
-    .flatMap((name) => readNamedBlock('docs/reference/other-protocols.md', name).split('\n'))
+    .flatMap((name) => readNamedBlock('docs/guide/other-protocols.md', name).split('\n'))
     .filter((line) => line.startsWith(`${program} `))
     .map((line) => line.replace(/127\.0\.0\.1:\d+/, address).replace('coap-client ', 'coap-client-notls '));
 

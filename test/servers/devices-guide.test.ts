@@ -48,7 +48,7 @@ describe('the page on devices with other protocols, word for word', function gui
     skipWithout(this, ['which', 'nc']);
     const ports = [await freePort(), await freePort()];
     for (const [action, name] of steps) {
-      const given = readNamedBlock('docs/reference/other-protocols.md', name);
+      const given = readNamedBlock('docs/guide/other-protocols.md', name);
       const text = given.replaceAll(/\b700([01])\b/g, (_, index) => String(ports[Number(index)]));
       if (action === 'type') for (const line of text.split('\n')) await type(line);
       else if (action === 'save') writeFileSync(join(folder, name), `${text}\n`);

@@ -67,8 +67,8 @@ describe('a bridge file', function () {
     ['guide/bridges', 'cloud'],
     ['reference/bridges', 'servers'],
     ['reference/bridges/mqtt', 'cloud'],
-    ['reference/from/nanomq', 'emqx1'],
-    ['reference/from/mosquitto-bridge', 'cloud'],
+    ['reference/from/emqx', 'emqx1'],
+    ['reference/from/mosquitto', 'cloud'],
   ] as const) {
     it(`${name} of the page ${page} is valid`, async () => {
       await read(readNamedBlock(`docs/${page}.md`, name));

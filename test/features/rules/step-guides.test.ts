@@ -114,10 +114,10 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
 };
 
 describe('the guides to rules, steps, SQL and Node-RED', () => {
-  const blocks = ['guide/rules', 'guide/rule-steps', 'reference/from/sql', 'reference/from/node-red'].flatMap((page) =>
+  const blocks = ['guide/rules', 'guide/rule-steps', 'reference/from/rules'].flatMap((page) =>
     findAllBlocks(`docs/${page}.md`),
   );
-  const sql = readFileSync('docs/reference/from/sql.md', 'utf8');
+  const sql = readFileSync('docs/reference/from/rules.md', 'utf8');
 
   const north = { labels: { site: 'north' } };
   const devices = readTrialDevices({

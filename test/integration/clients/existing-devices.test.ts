@@ -162,7 +162,7 @@ describe('existing devices on a broker', () => {
   });
 
   it('checks values and commands by the product of the reference, while it is applied', async () => {
-    const text = readNamedBlock('docs/reference/models.md', 'product');
+    const text = readNamedBlock('docs/guide/models.md', 'product');
     await rejects(
       node.resources.apply([{ file: 'b.yaml', text: text.replace('150', 'hot') }]),
       /b.yaml:6:58: properties.temperature.max/,

@@ -52,7 +52,7 @@ describe('import and export of devices', function () {
     assert.deepEqual([untyped.code, await settingsOf('boiler/b1')], [0, { limit: '90' }]);
     assert.match(untyped.notes, /limits.csv:4: warning: setting limit of boiler is the text '9O' among numbers/);
     await node.devices.put('boiler/b3', { settings: { old: 1 } });
-    await loadProducts(node, [brokers.file('boiler.yaml', readNamedBlock('docs/reference/models.md', 'product'))]);
+    await loadProducts(node, [brokers.file('boiler.yaml', readNamedBlock('docs/guide/models.md', 'product'))]);
     const typed = await type(node, 'device import limits.csv --product boiler');
     assert.match(typed.out, /2 changed, 0 unchanged, 1 bad/);
     assert.match(typed.notes, /limits.csv:4: setting limit is '9O', not a number/);

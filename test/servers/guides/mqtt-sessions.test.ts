@@ -106,7 +106,7 @@ describeGuide('device-state', (reader) => {
   it('show a device that has reported, and its earlier reports in the stream of the reference', async () => {
     const [report, list, info] = reader.lines('see', 3);
     await reader.node('scalebus node --mqtt 127.0.0.1:1883 --registry --data data');
-    await reader.save('reports.yaml', readNamedBlock('docs/reference/device-directory.md', 'reports.yaml'));
+    await reader.save('reports.yaml', readNamedBlock('docs/guide/device-state.md', 'reports.yaml'));
     await reader.type('scalebus apply -f reports.yaml --wait');
     const watch = await reader.open('scalebus device watch');
     await reader.type(report);

@@ -109,7 +109,7 @@ function readUrl(
   if (scheme === 'coaps') {
     throw new ClusterError(
       'invalid-options',
-      `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/reference/other-protocols.md`,
+      `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/guide/other-protocols.md`,
     );
   }
   const other = side === 'listen' ? '; serial lines and existing MQTT brokers need connect instead' : '';

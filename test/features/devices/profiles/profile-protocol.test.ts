@@ -7,8 +7,8 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 const profile = (topics: string) => ({ file: 'p.yaml', text: `product: p\ntopics:${topics}` });
 
 describe('a profile', () => {
-  it('reads the common payloads of the reference', async () => {
-    const page = readFileSync('docs/reference/profiles.md', 'utf8');
+  it('reads the common payloads of the guide', async () => {
+    const page = readFileSync('docs/guide/profiles.md', 'utf8');
     const rows = (/### Common payloads[\s\S]*?---\|\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '').split('\n');
     const messages = [
       ['meter/d/volts', '230.5', 'p/d', 230.5],
