@@ -176,8 +176,13 @@ describe('node configuration', () => {
     assert.deepEqual([fromFlags.node.seeds, fromFlags.rules, fromFlags.node.port], [['flag:1'], [], 9]);
   });
 
+  it('takes the linger time of the guide to sizing', () => {
+    const config = write(readNamedBlock('docs/guide/sizing.md', 'linger.yaml'));
+    assert.equal(Reflect.get(resolveNodeConfig({ config }, {}).node, 'lingerMaxMs'), 50);
+  });
+
   it('keeps proxyProtocol of the documented listener beside the address of the shipped deployments', () => {
-    const config = write(readNamedBlock('docs/reference/operations.md', 'proxied'));
+    const config = write(readNamedBlock('docs/guide/load-balancer.md', 'proxied'));
     for (const file of ['deploy/compose.yaml', 'deploy/kubernetes.yaml']) {
       const [, address] = /SCALEBUS_MQTT\b\D+([\d.:]+)/.exec(readFileSync(file, 'utf8')) ?? [];
       const { mqtt, warnings } = resolveNodeConfig({ config, insecure: true }, { SCALEBUS_MQTT: must(address, file) });

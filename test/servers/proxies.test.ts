@@ -74,7 +74,7 @@ class Site {
   /** Resolves with the addresses for clients, once the proxy passes on requests. */
   async startProxy(name: ProxyName): Promise<{ readonly mqtt: string; readonly http: string }> {
     const [mqtt, http] = [`${balancer}:${await freePort()}`, `${balancer}:${await freePort()}`];
-    const text = readNamedBlock('docs/reference/operations.md', name)
+    const text = readNamedBlock('docs/guide/load-balancer.md', name)
       .replaceAll('10.0.0.100:1883', mqtt)
       .replaceAll('10.0.0.100:80', http)
       .replaceAll(/(10\.0\.0\.\d:|port )(1883|7780)/g, (_, before: string, port: string) => {

@@ -176,7 +176,7 @@ describe('the commands of the guide to security', function guide() {
       'scalebus node --registry --data data --http 127.0.0.1:7780 --http-accounts --mqtt 127.0.0.1:1883',
     );
     await reader.save('anna.txt', 'the password in the file\n');
-    await reader.save('account.yaml', readNamedBlock('docs/reference/security.md', 'account.yaml'));
+    await reader.save('account.yaml', readNamedBlock('docs/guide/security.md', 'account.yaml'));
     await reader.type('scalebus apply -f account.yaml --wait');
     const ask = async (password: string): Promise<number> => {
       const headers = { authorization: `Basic ${btoa(`anna:${password}`)}` };
