@@ -1,15 +1,14 @@
 /** The configuration of VitePress. */
 import { readFileSync } from 'node:fs';
 import type { DefaultTheme, UserConfig } from 'vitepress';
-import { readContents } from './contents.js';
+import { findUnsearchedPages, readContents } from './contents.js';
 import { markdown } from './markdown.js';
 import { toPagePath } from './pages.js';
 import { miniSearch } from './search.js';
 
 const contents = readContents(readFileSync('docs/README.md', 'utf8'));
 const aboutPages = new Map(contents.flatMap(({ pages }) => pages.map(({ path, about }) => [toPagePath(path), about])));
-/** They have every word, so they would answer every question. */
-const lists = new Set(['docs/index.md', 'api/index.md']);
+const unsearched = findUnsearchedPages(contents);
 
 /** `scripts/site.ts` writes the folder that it applies to. */
 export const config: UserConfig<DefaultTheme.Config> = {
@@ -44,7 +43,7 @@ export const config: UserConfig<DefaultTheme.Config> = {
         miniSearch,
         // What the index says about a page counts as part of its introduction.
         _render: (text, env, parser) =>
-          lists.has(env.relativePath)
+          unsearched.has(env.relativePath)
             ? ''
             : parser.render(
                 text.replace('\n', () => `\n\n${aboutPages.get(env.relativePath) ?? ''}\n`),

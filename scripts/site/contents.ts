@@ -39,6 +39,12 @@ export function readContents(index: string): Chapter[] {
   });
 }
 
+/** The pages that the search skips: the last chapter, which is for maintainers, and the two indexes, which would match every query. */
+export function findUnsearchedPages(contents: readonly Chapter[]): Set<string> {
+  const forMaintainers = contents.at(-1)?.pages ?? [];
+  return new Set(['docs/index.md', 'api/index.md', ...forMaintainers.map(({ path }) => toPagePath(path))]);
+}
+
 /** The index for language models, in the format of llmstxt.org. */
 export function contentsToLlmsText(contents: readonly Chapter[]): string {
   const chapters = contents.map(({ title, pages }) => [`## ${title}`, '', ...pages.map(pageToItem)].join('\n'));

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { entryPoints } from '../../scripts/api-surface.js';
 import { apiToPages } from '../../scripts/site/api-pages.js';
 import { readApi } from '../../scripts/site/api.js';
-import { contentsToLlmsText, readContents } from '../../scripts/site/contents.js';
+import { contentsToLlmsText, findUnsearchedPages, readContents } from '../../scripts/site/contents.js';
 import { findDeadLinks } from '../../scripts/site/dead-links.js';
 import { markdown } from '../../scripts/site/markdown.js';
 import { collectPages } from '../../scripts/site/pages.js';
@@ -76,7 +76,17 @@ describe('the site', () => {
     assert.deepEqual(terms('stopping gracefully'), terms('stop graceful'));
     assert.deepEqual(terms('back up Postgres'), terms('backups PostgreSQL'));
     assert.deepEqual(terms('forgot emails'), terms('forgotten mail'));
+    assert.deepEqual(terms('OTA data folders DLQ'), terms('firmware data directories dead letters'));
     assert.deepEqual(terms('createNode()'), [...terms('createnode'), ...terms('create node')]);
+  });
+
+  it('leaves the pages for maintainers out of the search', () => {
+    const unsearched = findUnsearchedPages(readContents(readFileSync('docs/README.md', 'utf8')));
+    const pages = ['reference/formats', 'architecture', 'style', 'internals/raft', 'guide/jobs', 'troubleshooting'];
+    assert.deepEqual(
+      pages.filter((page) => !unsearched.has(`docs/${page}.md`)),
+      ['guide/jobs', 'troubleshooting'],
+    );
   });
 
   it('shows angle brackets and braces as text, and has the anchors of GitHub @slow', async () => {
