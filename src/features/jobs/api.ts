@@ -38,8 +38,8 @@ export interface ProxyRun extends ActiveJobRun {
   handBack(): void;
   /** The worker is gone. That counts towards `takeoversMax`, and is no failed try. */
   lose(): void;
-  /** Resolves after the handler has returned, when its outcome is stored or the claim is gone. Never rejects. */
-  readonly ended: Promise<void>;
+  /** Resolves after the handler has returned, and says whether its outcome is stored. Never rejects. */
+  readonly ended: Promise<boolean>;
 }
 
 /** A definition on behalf of workers in other processes. */

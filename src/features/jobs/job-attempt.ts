@@ -14,26 +14,29 @@ import type { RegistrySession } from '../../state/registry/api.js';
 import type { JobContext } from './job-context.js';
 import { countLosses, type EndedRecord, type RunChange, type RunRecord } from './machine/run-records.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
+import { headToRun } from './job-records.js';
+import type { RunHead } from './machine/job-queue.js';
 import { jobMetrics } from './job-metrics.js';
 import { aloneMs } from './machine/probation.js';
 import { readJobValue, resultToJobValue, toJobValue } from './job-values.js';
 
 /** Time for an aborted handler to end before its run is given back. */
 export const abortMs = 2000;
+/** An outcome outlasts the session of its node until it has waited this long. */
+const lateMs = 600_000;
 
 /** A newer version of the program may accept an input that this one refuses. These pauses give a deploy five minutes. */
 const refusals = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
 
 /** A run that this node has claimed, in either store. */
 export interface Grant {
-  readonly key: string;
   /** It counts this attempt already. */
-  readonly record: RunRecord;
+  readonly head: RunHead;
   readonly token: number;
   readonly session: RegistrySession;
   readonly condition: () => RegistryCondition;
-  /** Stores the outcome, and ends the condition. It is repeated until it resolves. */
-  readonly settle: (change: RunChange) => Promise<void>;
+  /** Stores the outcome, and ends the condition. It is repeated until it resolves. False if the claim is gone. */
+  readonly settle: (change: RunChange) => Promise<boolean>;
 }
 
 type Outcome = RunRecord | EndedRecord;
@@ -41,8 +44,8 @@ type Outcome = RunRecord | EndedRecord;
 /** Calls the handler for one claim, and stores the outcome. */
 export class JobAttempt {
   readonly token: number;
-  /** Resolves when the outcome is stored or the claim is gone. Never rejects. */
-  readonly ended: Promise<void>;
+  /** Says whether the result or error of the handler was stored. Never rejects. */
+  readonly ended: Promise<boolean>;
   readonly #job: JobContext;
   readonly #grant: Grant;
   readonly #abort = new AbortController();
@@ -53,13 +56,15 @@ export class JobAttempt {
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
   #isInputAccepted = false;
   #hasReturned = false;
+  /** The handler has ended while the run was held. Any other one may have left its work undone. */
+  #isComplete = false;
 
   /** A run that is not wanted any more goes back unseen. */
   constructor(job: JobContext, grant: Grant, isWanted: boolean) {
     this.token = grant.token;
     this.#job = job;
     this.#grant = grant;
-    this.#record = grant.record;
+    this.#record = headToRun(grant.head);
     this.ended = (isWanted ? this.#decide() : Promise.resolve(this.#unseen))
       .finally(onAbort(grant.session.lost, (reason) => this.abort(reason)))
       .then((outcome) => this.#store(outcome));
@@ -103,6 +108,7 @@ export class JobAttempt {
       this.#count('aborted');
       return this.#givenUp ?? this.#putBack({ handovers: this.#record.handovers + 1 });
     }
+    this.#isComplete = true;
     const [outcome] = await work;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
     const mayWait = !this.#isInputAccepted && this.#record.handovers < refusals.countMax;
@@ -227,9 +233,9 @@ export class JobAttempt {
   #report(value: unknown): Promise<void> {
     this.#record = { ...this.#record, progress: toJobValue('the progress of a run', value).json };
     if (this.#progress?.hasBegun === false) return this.#progress.stored;
-    const write = (): Promise<unknown> => {
+    const write = async (): Promise<void> => {
       next.hasBegun = true;
-      return this.#job.store.change({ ...this.#toChange(this.#record), keepsClaim: true });
+      await this.#job.store.change({ ...this.#toChange(this.#record), keepsClaim: true });
     };
     const stored = Promise.resolve(this.#progress?.stored).then(() =>
       this.#persist('progress', () => this.#isHeld, write),
@@ -239,26 +245,35 @@ export class JobAttempt {
     return stored;
   }
 
-  #store(outcome: Outcome): Promise<void> {
-    const { session, settle } = this.#grant;
+  async #store(outcome: Outcome): Promise<boolean> {
+    const { session, settle, head } = this.#grant;
+    const { clock, calls, store, logger } = this.#job;
     this.#hasReturned = true;
-    return this.#persist(
+    const change = this.#toChange(outcome);
+    const untilMs = this.#isComplete ? clock.now() + lateMs : -Infinity;
+    const isStored = await this.#persist(
       'outcome',
-      () => session.isValid,
-      () => settle(this.#toChange(outcome)),
+      () => session.isValid || (calls.isRunning && clock.now() < untilMs),
+      async () => (await settle(change)) || (this.#isComplete && store.settleLate(head, change)),
     );
+    if (isStored === true) return this.#isComplete;
+    if (this.#isComplete || !session.isValid) {
+      const why = session.isValid ? 'this node no longer holds the run' : 'this node has lost its registry session';
+      logger.warn('the outcome of a job is dropped; the run repeats unless it has ended', this.#describe(why));
+    }
+    return false;
   }
 
   #toChange(record: Outcome): RunChange {
-    return { key: this.#grant.key, expected: 'claimed', version: this.token, record };
+    return { key: this.#grant.head.key, expected: 'claimed', version: this.token, record };
   }
 
-  async #persist(what: string, isWanted: () => boolean, write: () => Promise<unknown>): Promise<void> {
+  #persist<T>(what: string, isWanted: () => boolean, write: () => Promise<T>): Promise<T | undefined> {
     const { clock, logger } = this.#job;
     const onRetry = (error: unknown, attempt: number): void => {
       if (attempt === 1) logger.warn(`the ${what} of a job is not stored yet`, this.#describe(error));
     };
-    await retryWhile(clock, { budget: 'jobs', pause: 500, isWanted, onRetry }, write);
+    return retryWhile(clock, { budget: 'jobs', pause: 500, isWanted, onRetry }, write);
   }
 
   #describe(error: unknown): Readonly<Record<string, unknown>> {

@@ -6,7 +6,7 @@ import type { RegistryEvent } from '../../state/registry/api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-deps.js';
 import { type JobPaths, known } from './job-records.js';
-import type { RunHead, RunQuery } from './machine/job-queue.js';
+import { isEndedState, type RunHead, type RunQuery } from './machine/job-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from './machine/run-records.js';
 import { EndedCleaner } from './registry/ended-cleaner.js';
 import { findEndedHead } from './registry/job-board.js';
@@ -77,6 +77,17 @@ export class JobStore {
     if (!this.#isMoved && !(await this.#checkMoved())) return false;
     await beforeStream?.();
     return this.stream.change(change);
+  }
+
+  /** For an outcome that `change` has refused. It still counts unless the run has had another attempt, or was cancelled. Says whether it is stored. */
+  async settleLate({ order, attempt }: RunHead, change: RunChange): Promise<boolean> {
+    const head = await this.read(change.key);
+    if (head === undefined || head.claim !== undefined) return false;
+    // The answer to an earlier try was lost.
+    if (isEndedState(head.state)) return head.body === recordToText(change.record);
+    // `retry` counts the attempts anew, but also gives the run another order.
+    if (head.order !== order || head.attempt !== attempt) return false;
+    return this.change({ ...change, expected: 'unclaimed', version: head.version });
   }
 
   /** Makes `run.condition` fail after a claim has ended in the stream. Its worker may be paused, so this cannot be left to it. */

@@ -1,4 +1,5 @@
 import type { Subscription } from 'rxjs';
+import { unlessAborted } from '../../core/abort-listener.js';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { retryWhile } from '../../core/time/retry.js';
@@ -10,7 +11,6 @@ import type { RegistrySession } from '../../state/registry/api.js';
 import type { CommitResult, RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import { abortMs, type Grant, JobAttempt } from './job-attempt.js';
 import type { JobContext } from './job-context.js';
-import { headToRun } from './job-records.js';
 import { checkSchedule } from './job-schedule.js';
 import { maySchedule } from './machine/job-rules.js';
 import { findSchedule, type RunChange } from './machine/run-records.js';
@@ -24,6 +24,8 @@ const tickMs = 1000;
 const cleanMs = 30_000;
 /** Time for the watch to show a claim. */
 const claimMs = 5000;
+/** Time for the outcomes of a lost session to be stored, before this worker would claim their runs again. */
+const catchUpMs = 5000;
 
 /** Runs one job on this node. A handler starts only when the watch shows its claim, so the answer to a commit may be lost. */
 export class JobWorker {
@@ -107,6 +109,7 @@ export class JobWorker {
   async #work(): Promise<number> {
     const { registry, clock } = this.#job;
     const session = await registry.session();
+    if (session !== this.#session && this.#unended.size > 0) await endsInTime(clock, catchUpMs, this.#allEnded());
     this.#session = session;
     if (this.#watch?.closed !== false && this.#leaving === undefined) this.#follow();
     while (this.#seen >= this.#awaited && session.isValid && this.#leaving === undefined) {
@@ -176,17 +179,17 @@ export class JobWorker {
         if (moved !== undefined) this.#release(claim).catch((error: unknown) => this.#warn(error));
         continue;
       }
-      const settle = (change: RunChange): Promise<void> => this.#settle(change, session);
+      const settle = (change: RunChange): Promise<boolean> => this.#settle(change, session);
       const condition = () => ({ path, revision: token });
-      this.#attempts.set(key, this.#begin({ key, record: headToRun(head), token, session, condition, settle }, true));
+      this.#attempts.set(key, this.#begin({ head, token, session, condition, settle }, true));
     }
   }
 
   /** After a move, the key of a claim is its condition, which must end before the outcome, and its lease, which must end afterwards. */
-  async #settle(change: RunChange, session: RegistrySession): Promise<void> {
+  async #settle(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
     const path = paths.claim(change.key);
-    await store.change(change, async () => {
+    const isStored = await store.change(change, async () => {
       // The leader must have copied the claim with its first revision.
       await store.read(change.key);
       const writes = [{ type: 'put', path, value: '', session: session.id }] as const;
@@ -194,6 +197,7 @@ export class JobWorker {
     });
     const claim = store.isMoved ? await registry.get(path) : undefined;
     if (claim?.value === '' && claim.session === session.id) await this.#release(claim);
+    return isStored;
   }
 
   async #release({ path, revision }: RegistryEntry): Promise<void> {
@@ -276,7 +280,9 @@ export class JobWorker {
       this.#takeClaims(await store.keys.readBoard());
     });
     await left;
-    await this.#allEnded();
+    // Outcomes that outlast the session must not keep the job from being defined again.
+    if (this.#session !== undefined) await Promise.allSettled([unlessAborted(this.#allEnded(), this.#session.lost)]);
+    await endsInTime(clock, abortMs, this.#allEnded());
     // Until here the watch brings the notification of a cancellation.
     this.#watch?.unsubscribe();
     this.#onGone();

@@ -29,8 +29,8 @@ export interface WorkTask {
 /** The answer of `settle` for one entry. */
 export interface SettledTask {
   readonly id: string;
-  /** `lost`: the worker no longer holds the task. `retry`: its node did not answer. */
+  /** `ok` for the outcome of a run or record: it is stored. `lost`: the worker no longer holds the task. `retry`: send the entry again. */
   readonly status: 'ok' | 'lost' | 'retry';
-  /** The reason for `retry`, or why the progress was not stored. */
+  /** Why the node of the task did not answer, or why the progress was not stored. */
   readonly error?: string;
 }

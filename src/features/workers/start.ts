@@ -9,6 +9,7 @@ import { Live } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
+import { PendingOutcomes } from './pending-outcomes.js';
 import { workersContract } from './wires.js';
 import { readWorkId, toWorkName } from './work-rights.js';
 import { prepareSource, type WorkSource } from './work-sources.js';
@@ -28,11 +29,13 @@ export class NodeWorkers {
   readonly #host: FeatureHost;
   readonly #sessions = new Map<number, WorkerSession>();
   readonly #ended = new Listeners<void>();
+  readonly #pending: PendingOutcomes;
   #count = 0;
   #draining: Promise<unknown> | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
+    this.#pending = new PendingOutcomes(host.parts.clock);
     host.rpc.register(workersContract, {
       settle: ({ user, tasks }) => Promise.all(tasks.map((entry) => this.#settle(entry, user))),
     });
@@ -57,6 +60,7 @@ export class NodeWorkers {
       metrics,
       id,
       user: caller.name,
+      pending: this.#pending,
       admit: (value) => {
         caller.require(id.right, id.name);
         return hold(toLiveBytes(value, weighedBytes, true));
@@ -90,6 +94,7 @@ export class NodeWorkers {
   }
 
   async #settle(entry: SettleEntry, user: string): Promise<SettledTask> {
+    if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.answer(entry.id, user);
     return this.#sessions.get(readWorkId(entry.id).worker)?.settle(entry, user) ?? { id: entry.id, status: 'lost' };
   }
 

@@ -88,6 +88,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
   const { stream = '', consumer = '', options = {} } = take;
   const { clock, logger } = host.parts;
   const opened = (await host.api(streams).open(stream)).consumer(consumer, options);
+  const faults = new FaultLog(clock, logger);
   const renewMs = Math.min(1000, (toSettings(options).ackWaitMs ?? Infinity) / 3);
   const handle = async (event: Delivery, session: WorkerSession): Promise<void> => {
     const { attempt, topic, sequence, partition, key, timeMs, headers, value } = event;
@@ -95,7 +96,8 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     const fields = { stream, consumer, sequence, attempt };
     // The lease replaces `ackWait`.
     const release = ConsumedEvent.hold(event, clock, renewMs, Infinity);
-    const outcome = await session.offer({ task });
+    let tell: ((isStored: boolean) => void) | undefined;
+    const outcome = await session.offer({ task, stored: new Promise((resolve) => void (tell = resolve)) });
     if (outcome.kind === 'failed') {
       logger.warn('a worker failed; the event is repeated if it has attempts left', {
         ...fields,
@@ -104,8 +106,10 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     }
     try {
       await (release(outcome.kind !== 'returned') ?? (outcome.kind === 'done' ? event.done() : event.later()));
+      tell?.(true);
     } catch (error) {
-      logger.info('events were not acknowledged and come again', { ...fields, error });
+      tell?.(false);
+      faults.warn('events were not acknowledged and come again', consumer, { ...fields, error });
     }
   };
   return (session) =>

@@ -10,6 +10,7 @@ import { writeJsonToSend } from '../../io/codec/json-writer.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
+import type { PendingOutcomes } from './pending-outcomes.js';
 import { type WorkId, writeWorkId } from './work-rights.js';
 import { workerMetrics } from './worker-metrics.js';
 
@@ -19,8 +20,8 @@ export interface Offer {
   /** Aborted when the source no longer wants the outcome. */
   readonly signal?: AbortSignal;
   readonly progress?: (value: unknown) => Promise<void>;
-  /** Resolves when the source has stored the outcome. It MUST NOT reject. */
-  readonly stored?: Promise<void>;
+  /** Says whether the source has stored the outcome. It MUST NOT reject. */
+  readonly stored?: Promise<boolean>;
 }
 
 /** `lost`: the worker may have begun the task. `returned`: it certainly has not. */
@@ -35,6 +36,7 @@ export interface SessionParts {
   readonly metrics: Metrics;
   readonly id: WorkId;
   readonly user: string;
+  readonly pending: PendingOutcomes;
   /** Counts a value for the login until the result is called. Throws if the login may not have it. */
   readonly admit: (value: unknown) => () => void;
   /** Called with the places that no cancelled task blocks. */
@@ -61,8 +63,6 @@ const collectMs = 50;
 const slowClientPauseMs = 20;
 /** The answer to a renewal waits no longer for the progress to be stored. */
 const progressMs = 500;
-/** The same for an outcome. It is less than another node waits for the answer. */
-const outcomeMs = 1000;
 
 /** One response of `take`, and the leases of its tasks, which outlive it. */
 export class WorkerSession {
@@ -137,8 +137,8 @@ export class WorkerSession {
     else this.#release(task, entryToOutcome(entry));
     if (isCancelled) return { id, status: 'lost' };
     if (entry.working !== true && task.stored !== undefined) {
-      // A worker repeats its request after a third of the lease, and would then hear `lost`.
-      await endsInTime(this.#parts.clock, Math.min(outcomeMs, this.#take.leaseMs / 6), task.stored);
+      this.#parts.pending.add(id, { user, leaseMs: this.#take.leaseMs, stored: task.stored });
+      return this.#parts.pending.answer(id, user);
     }
     return { id, status: 'ok', ...(await this.#report(task, progress)) };
   }

@@ -5,7 +5,7 @@ import type { RegistrySession } from '../../../state/registry/api.js';
 import type { RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import type { Grant, JobAttempt } from '../job-attempt.js';
 import type { JobContext } from '../job-context.js';
-import { headToRun, idToKey } from '../job-records.js';
+import { idToKey } from '../job-records.js';
 import type { RunHead } from '../machine/job-queue.js';
 import type { RunChange } from '../machine/run-records.js';
 
@@ -146,7 +146,7 @@ export class StreamClaims {
 
   #take(head: RunHead, isWanted: boolean): void {
     const { paths, store, registry } = this.#job;
-    const { key, version: token } = head;
+    const { version: token } = head;
     const fence = head.claim?.fence ?? 0;
     const path = paths.fence(this.#worker, fence);
     const revision = this.#fences.get(fence) ?? 0;
@@ -158,7 +158,7 @@ export class StreamClaims {
       // No fence has the number 0.
       return { path: isSeen ? path : paths.fence(this.#worker, 0), revision };
     };
-    const settle = async (change: RunChange): Promise<void> => {
+    const settle = async (change: RunChange): Promise<boolean> => {
       isOver = true;
       if (isSeen) await registry.delete(path);
       const isStored = await store.change(change);
@@ -168,8 +168,9 @@ export class StreamClaims {
         else await registry.delete(path);
       }
       this.#unsettled.delete(attempt);
+      return isStored;
     };
-    const grant = { key, record: headToRun(head), token, session: this.session, condition, settle };
+    const grant = { head, token, session: this.session, condition, settle };
     const attempt = this.#taker.begin(grant, isWanted && hasFence);
     this.#attempts.set(token, attempt);
     this.#unsettled.add(attempt);
