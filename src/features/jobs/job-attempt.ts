@@ -90,12 +90,11 @@ export class JobAttempt {
   }
 
   async #decide(): Promise<Outcome> {
-    const { settings, clock, probation, name } = this.#job;
+    const { settings, clock } = this.#job;
     // The record counts this attempt already.
     const losses = countLosses(this.#record) - 1;
     if (losses > settings.takeoversMax) return this.#fail(`the run lost its node ${losses} times; see takeoversMax`);
-    const durationMs = aloneMs(losses, settings.takeoversMax);
-    const endProbation = durationMs > 0 ? probation.hold(name, durationMs) : undefined;
+    const endProbation = this.#beginProbation(losses);
     const timeout = this.#startTimeout();
     const work = Promise.allSettled([runOutside(() => this.#call())]);
     await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
@@ -113,6 +112,15 @@ export class JobAttempt {
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
     const mayWait = !this.#isInputAccepted && this.#record.handovers < refusals.countMax;
     return mayWait ? this.#refuse(outcome.reason) : this.#failTry(outcome.reason);
+  }
+
+  #beginProbation(losses: number): (() => void) | undefined {
+    const { settings, probation, name: job, logger } = this.#job;
+    const durationMs = aloneMs(losses, settings.takeoversMax);
+    if (durationMs === 0) return undefined;
+    const text = 'a run may have crashed its workers, so it is tried alone: its worker begins no other run meanwhile';
+    logger.warn(text, { job, id: this.#record.id, losses, durationMs });
+    return probation.hold(job, durationMs);
   }
 
   /** No handler has run, so this is no try. */

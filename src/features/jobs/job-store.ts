@@ -8,6 +8,7 @@ import type { JobsDeps } from './job-deps.js';
 import { type JobPaths, known } from './job-records.js';
 import { isEndedState, type RunHead, type RunQuery } from './machine/job-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from './machine/run-records.js';
+import { Trials } from './machine/trials.js';
 import { EndedCleaner } from './registry/ended-cleaner.js';
 import { findEndedHead } from './registry/job-board.js';
 import { RegistryRuns } from './registry/registry-runs.js';
@@ -23,6 +24,8 @@ export class JobStore {
   readonly keys: RegistryRuns;
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
+  /** Of the runs in the registry. It outlives the workers, since each poll over HTTP is a new one. */
+  readonly trials: Trials = new Trials();
   readonly #deps: JobsDeps;
   readonly #mark$: Observable<RegistryEvent>;
   #isMoved = false;

@@ -10,6 +10,13 @@ export interface ClaimTerms {
   readonly rateLimit?: { readonly runs: number; readonly perMs: number } | undefined;
 }
 
+/** What limits the runs that are assigned in one step. */
+interface AssignLimits extends Pick<ClaimTerms, 'takeoversMax'> {
+  readonly countMax: number;
+  /** The workers that are trying a run alone. Without it, all may do so at once, as in earlier releases. */
+  readonly trying: ReadonlySet<string> | undefined;
+}
+
 /** Which ended runs stay. */
 export interface Retention {
   readonly sinceMs: number;
@@ -25,16 +32,17 @@ export function assignRuns(
   queue: JobQueue,
   concurrencies: Iterable<readonly [string, number]>,
   toHashKey: (key: string) => string,
-  countMax = Infinity,
+  limits: AssignLimits,
 ): ReadonlyMap<string, readonly RunHead[]> {
   const assigned = new Map<string, RunHead[]>();
   if (queue.count().waiting === 0) return assigned;
   const free = new Map(concurrencies);
+  const trials = countFreeTrials(free, limits);
   const take = (worker = ''): unknown => free.set(worker, (free.get(worker) ?? 0) - 1);
   for (const { claim } of queue.claimed.values()) take(claim?.worker);
   const places = [...free.values()].reduce((sum, count) => sum + Math.max(0, count), 0);
   let freest: string[] = [];
-  for (const run of queue.findReady(Math.min(places, countMax))) {
+  for (const run of findNext(queue, Math.min(places, limits.countMax), trials, limits)) {
     if (freest.length === 0) {
       const most = Math.max(...free.values());
       freest = [...free.keys()].filter((worker) => free.get(worker) === most);
@@ -44,6 +52,23 @@ export function assignRuns(
     if (assigned.get(chosen)?.push(run) === undefined) assigned.set(chosen, [run]);
   }
   return assigned;
+}
+
+/** A worker begins nothing beside a run that it tries alone, so only half of them do that at a time. */
+function countFreeTrials(concurrencies: ReadonlyMap<string, number>, { trying }: AssignLimits): number {
+  if (trying === undefined) return Infinity;
+  const others = [...concurrencies].filter(([worker, count]) => count > 0 && !trying.has(worker));
+  return Math.ceil((others.length + trying.size) / 2) - trying.size;
+}
+
+/** The first waiting runs, of which at most `trials` are tried alone. */
+function findNext(queue: JobQueue, count: number, trials: number, terms: ClaimTerms): readonly RunHead[] {
+  for (let length = count; ; length *= 4) {
+    const ready = queue.findReady(length);
+    let left = trials;
+    const next = ready.filter((run) => !isTriedAlone(run, terms) || (left -= 1) >= 0);
+    if (next.length >= count || ready.length < length) return next.slice(0, count);
+  }
 }
 
 /** True for a run that may kill its process. */

@@ -94,18 +94,25 @@ function findClaims(
   isQuiet: boolean,
 ): JobCommit | undefined {
   const { paths, nodeName: node, workerName: worker, probation, settings, clock } = job;
+  const { takeoversMax } = settings;
+  const trying = board.hasEarlierWorker
+    ? undefined
+    : job.store.trials.findWorkers(board.queue, takeoversMax, clock.now());
   // The runs of all jobs would die with the one that is tried.
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count } = findAllowance(recent, settings, clock.wallMs());
   // Earlier releases know no priorities, so each side may think that a run is the other's.
   const workers = isQuiet && board.hasEarlierWorker ? new Map([[worker, own]]) : board.nodes;
-  const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const);
+  const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
+    ([name]) => name === worker || trying?.has(name) !== true,
+  );
   const toHashKey = (key: string): string => {
     const scheduled = key === scheduledKey ? board.queue.get(key) : undefined;
     return paths.live + (scheduled === undefined ? keyToName(key) : headToRun(scheduled).id);
   };
-  const assigned = assignRuns(board.queue, concurrencies, toHashKey, count).get(worker) ?? [];
+  const assigned =
+    assignRuns(board.queue, concurrencies, toHashKey, { countMax: count, takeoversMax, trying }).get(worker) ?? [];
   const runs = chooseClaims(assigned, settings, runsPerCommit);
   if (runs.length === 0) return undefined;
   // A claim that arrives after this node has withdrawn must fail.

@@ -3,6 +3,7 @@ import { JobSchedule } from '../job-schedule.js';
 import type { RunHead } from '../machine/job-queue.js';
 import { assignRuns, findAllowance } from '../machine/job-rules.js';
 import type { JournaledQueue } from '../machine/journaled-queue.js';
+import { Trials } from '../machine/trials.js';
 import type { Poll, PollAnswer } from './queue-contract.js';
 
 /** An older poll gets an empty answer in place of claims. Its worker may be dead, and each claim would count as a loss. */
@@ -26,6 +27,7 @@ export class WorkerPolls {
   readonly #machine: JournaledQueue;
   readonly #clock: Clock;
   readonly #workers = new Map<string, Worker>();
+  readonly #trials = new Trials();
 
   constructor(machine: JournaledQueue, clock: Clock) {
     this.#machine = machine;
@@ -64,11 +66,13 @@ export class WorkerPolls {
     const times = workers.map((worker) => this.#schedule(worker));
     const allow = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
     const takers = workers.filter((worker) => allow(worker).count > 0);
+    const takeoversMax = Math.max(0, ...workers.map(({ poll }) => poll.takeoversMax));
+    const trying = this.#trials.findWorkers(machine.queue, takeoversMax, this.#clock.now());
     const assigned = assignRuns(
       machine.queue,
       takers.map(({ poll }) => [poll.worker, poll.concurrency]),
       (key) => `${key}${machine.queue.get(key)?.order}`,
-      Math.max(0, ...takers.map((worker) => allow(worker).count)),
+      { countMax: Math.max(0, ...takers.map((worker) => allow(worker).count)), takeoversMax, trying },
     );
     const claims = new Map<string | undefined, RunHead[]>();
     for (const run of machine.queue.claimed.values()) {
