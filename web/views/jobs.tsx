@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import type { JobSummary } from '../../src/features/jobs/api.js';
 import { listStates, toListState } from '../../src/features/jobs/job-states.js';
 import { address } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
@@ -18,9 +19,13 @@ export function Jobs({ session }: ViewProps): VNode {
   return name === '' ? <JobList /> : <Runs name={name} mayChange={session.manage.includes('registry')} />;
 }
 
+function countOf(state: keyof JobSummary['runs']): (job: JobSummary) => number | string {
+  return ({ runs, error }) => (error === undefined ? runs[state] : '?');
+}
+
 function JobList(): VNode {
   // The counts take one read of all runs in the registry, so they are not repeated.
-  const loaded = useApi(address('jobs'), 0);
+  const loaded = useApi(address('jobs', { partial: true }), 0);
   return (
     <Card title="All jobs" note="Counted when this page opened. Ended runs count for as long as they are kept.">
       <Show of={loaded}>
@@ -41,12 +46,12 @@ function JobList(): VNode {
                   'Nodes',
                   ({ nodes }) => (nodes.length === 0 ? <Badge of="missing" /> : <Text of={nodes.join(', ')} />),
                 ],
-                ['Delayed', ({ runs }) => runs.delayed, 'right'],
-                ['Waiting', ({ runs }) => runs.waiting, 'right'],
-                ['Running', ({ runs }) => runs.running, 'right'],
-                ['Done', ({ runs }) => runs.done, 'right'],
-                ['Failed', ({ runs }) => runs.failed, 'right'],
-                ['Cancelled', ({ runs }) => runs.cancelled, 'right'],
+                ['Delayed', countOf('delayed'), 'right'],
+                ['Waiting', countOf('waiting'), 'right'],
+                ['Running', countOf('running'), 'right'],
+                ['Done', countOf('done'), 'right'],
+                ['Failed', countOf('failed'), 'right'],
+                ['Cancelled', countOf('cancelled'), 'right'],
                 jobs.some(({ error }) => error !== undefined) && [
                   'Not counted',
                   ({ error = '' }) => <Text of={error} />,

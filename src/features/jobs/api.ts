@@ -104,7 +104,7 @@ export interface JobSummary {
   readonly name: string;
   readonly nodes: readonly string[];
   readonly runs: Readonly<Record<JobListState, number>>;
-  /** Why the runs in its stream could not be counted. */
+  /** Why the runs in its stream could not be counted. `runs` means nothing then. Only a request with `partial` gets it. */
   readonly error?: string;
 }
 

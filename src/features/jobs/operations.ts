@@ -1,4 +1,4 @@
-import { choice, count, data, duration, fields, list } from '../../config/kinds.js';
+import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.js';
 import { textToTime } from '../../core/date-text.js';
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
@@ -8,6 +8,7 @@ import { defineOperation } from '../../host/operations/operation.js';
 import { page } from '../../host/operations/paging.js';
 import { defineWire } from '../../host/operations/wire.js';
 import type { JobPage } from './api.js';
+import { checkCounted } from './check-counted.js';
 import { cursorToWord, jobToLine, runToLine, runToLines, startToLine } from './commands/job-lines.js';
 import { listStates } from './job-states.js';
 import { priorityMax } from './options.js';
@@ -54,6 +55,7 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'list the jobs, with their nodes and the numbers of their runs',
+    input: fields({ partial: optional('mark a job that cannot be counted with error, instead of failing', boolean()) }),
     wire: wires.jobs,
     http: 'GET /api/jobs',
     commands: ['job ls'],
@@ -77,8 +79,9 @@ export const operations = [
     run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {
       if (job === undefined) {
         if (filter.state !== undefined) throw new ClusterError('invalid-options', '--state needs the name of a job');
-        const jobs = await work.ask(wires.jobs, undefined);
-        for (const one of jobs) work.print(one, jobToLine(one));
+        const jobs = await work.ask(wires.jobs, { partial: true });
+        for (const one of jobs) work.print(one.error === undefined ? one : { ...one, runs: undefined }, jobToLine(one));
+        checkCounted(jobs);
         return jobs.length === 0 ? work.hint('there is no job; see node.jobs.define') : undefined;
       }
       let left = limit;

@@ -1,6 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import type { HostNode } from '../../host/host-node.js';
 import type { JobInfo, JobStart, JobTime } from './api.js';
+import { checkCounted } from './check-counted.js';
 import { toListState } from './job-states.js';
 import type { NodeJobs } from './node-jobs.js';
 import { queueContract } from './stream/queue-contract.js';
@@ -21,7 +22,11 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
   rpc.register(
     jobsContract,
     {
-      jobs: async () => (await load()).summarize(),
+      jobs: async (options) => {
+        const jobs = await (await load()).summarize();
+        if (options?.partial !== true) checkCounted(jobs);
+        return jobs;
+      },
       runs: async ({ name, ...options }) => (await load()).list(name, options),
       info,
       start: async ({ name, ...run }) => {

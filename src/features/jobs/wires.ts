@@ -38,7 +38,7 @@ export interface StartedRun {
 export const jobsContract = defineService('scalebus.jobs', {
   version: '1.0.0',
   methods: {
-    jobs: call<void, readonly JobSummary[]>(idempotent),
+    jobs: call<{ readonly partial?: boolean } | undefined, readonly JobSummary[]>(idempotent),
     runs: call<{ readonly name: string } & JobListOptions, JobPage>(idempotent),
     info: call<AboutRun, JobInfo>(idempotent),
     start: call<AboutRun & NewRun, StartedRun>(),
