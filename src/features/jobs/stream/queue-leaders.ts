@@ -1,7 +1,7 @@
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { isTransient } from '../../../core/failures.js';
 import { createSerializer } from '../../../core/time/serializer.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { sleep, waitUntil } from '../../../core/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';
@@ -21,6 +21,8 @@ import { QueueJournal } from './queue-journal.js';
 const heapBytesPerRun = 400;
 /** A queue is read again at most this often, as when each write fails. */
 const reopenMs = 1000;
+/** A move waits this long for the followers of a new stream. Then a later one tries again. */
+const followersMs = 2000;
 
 /** The jobs whose streams this node leads. Each is read at its first call. */
 export class QueueLeaders {
@@ -140,7 +142,17 @@ export class QueueLeaders {
     const isMoved = await hasMark(new JobPaths(job), keys);
     if (!isMoved && (calls.isUpgrading() || (await hasForeignWorker(job, keys, members)))) return false;
     await this.#prepareStream(job, copies, isMoved);
-    return isMoved || (calls.isRunning && markMoved(job, keys, members));
+    return isMoved || ((await this.#awaitFollowers(job)) && calls.isRunning && markMoved(job, keys, members));
+  }
+
+  /** Until they are in sync, none could take over, and the job would stop with the first leader. */
+  async #awaitFollowers(job: string): Promise<boolean> {
+    const { directory } = await this.#host.use(streamsFeature);
+    const areInSync = (): boolean => {
+      const place = directory.find(jobToStream(job));
+      return place?.present === true && (place.copies?.length ?? 0) + 1 >= (place.definition.copies ?? 1);
+    };
+    return waitUntil(this.#deps.clock, followersMs, areInSync, (check) => directory.listen(check));
   }
 
   async #prepareStream(job: string, copies: 1 | 2 | 3, isMoved: boolean): Promise<void> {
