@@ -311,6 +311,49 @@ describeStores('a job whose node fails', () => {
   });
 });
 
+describeStores('an outcome in an outage', () => {
+  const dropped = (): number => warnings.filter((text) => text.includes('is dropped')).length;
+
+  /** The handler of `x` returns on b, which then loses its session. */
+  async function finishCutOff(): Promise<DefinedJob> {
+    await startNodes('a', 'b');
+    // With a condition, the outcome needs the registry in both stores.
+    const job = await define('b', {}, ({ condition }) => sleep(sim.simulator, 500).then(() => condition.path));
+    await start('x');
+    await sim.until(() => runs.length === 1);
+    registry.cutOff('b');
+    await sim.pass(8000);
+    return job;
+  }
+
+  it('is stored afterwards', async () => {
+    await finishCutOff();
+    registry.reconnect('b');
+    assert.deepEqual([(await wait('x')).state, runs.length, dropped()], ['done', 1, 0]);
+  });
+
+  for (const isRestarted of [false, true]) {
+    it(`is dropped with a warning after ${isRestarted ? 'cancel, retry and ' : ''}another attempt`, async () => {
+      const job = await finishCutOff();
+      await sim.settle(job.stop());
+      if (isRestarted) assert.deepEqual([await cancel('x'), await retry('x')], [true, true]);
+      await define('a', { retry: { backoff: '1h' } }, () => assert.fail('no'));
+      await sim.pass(1000);
+      registry.reconnect('b');
+      await sim.pass(8000);
+      assert.deepEqual([(await status('x'))?.state, runs.length, dropped()], ['waiting', 2, 1]);
+    });
+  }
+
+  it('does not keep its job from being defined again, and is given up in the end', async () => {
+    const job = await finishCutOff();
+    await sim.settle(job.stop());
+    await define('b', {});
+    await sim.settle(sim.node('b').stop());
+    await sim.until(() => dropped() === 1);
+  });
+});
+
 describeStores('a delayed run', () => {
   it('begins at its time, also after a restart, and takes no place until then', async () => {
     await startNodes('a', 'b');
@@ -532,6 +575,20 @@ describeStores('a run that kills its worker', () => {
     await sim.settle(jobs.define('other', {}, async () => (await jobs.status('work', 'x'))?.state));
     await sim.settle(jobs.start('other', { id: 'y' }));
     assert.equal((await sim.settle(jobs.wait('other', 'y'))).result, 'done');
+  });
+
+  it('leaves half of the workers to the other runs, and is logged', async () => {
+    await startNodes('a', 'b');
+    for (const name of programs) await define(name, { concurrency: 4 }, ({ attempt }) => attempt > 1 && workLong());
+    for (let index = 0; index < 12; index += 1) {
+      const record = { format: 1, id: `s${index}`, attempt: 2, failures: 0, handovers: 0 };
+      await sim.settle(sim.node('a').registry.put(`/jobs/work/live/runs/${record.id}`, JSON.stringify(record)));
+    }
+    await sim.pass(3000);
+    await startMany(Array.from({ length: 20 }, (_none, index) => ({ id: String(index) })));
+    await sim.pass(2000);
+    assert.deepEqual([runs.length, warnings.filter((text) => text.includes('tried alone')).length], [21, 1]);
+    await sim.until(() => runs.length === 22, 10_000);
   });
 
   it('holds up the others only for a time, since it may wait for them', async () => {

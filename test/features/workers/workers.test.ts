@@ -96,6 +96,40 @@ describe('workers over HTTP', function suite() {
         assert.equal((await statusOf('x'))?.state, 'done');
       });
 
+      for (const isTaken of [false, true]) {
+        it(`hear retry in an outage, and then ${isTaken ? 'lost if another worker has the run' : 'ok'}`, async () => {
+          const poll = await site.take({ ...job, limit: 1 });
+          await site.pass(6000);
+          await start('x');
+          const [task] = poll.tasks;
+          if (isTaken) await site.take(job, 'c');
+          await site.tell(task, { progress: 1 });
+          site.registry.cutOff('b');
+          site.network.faults.isolate('b');
+          assert.equal(await site.tell(task, { result: 7 }, 'b'), 'retry');
+          await site.pass(20_000);
+          assert.equal(await site.tell(task, { result: 7 }, 'b'), 'retry');
+          site.registry.reconnect('b');
+          site.network.faults.heal();
+          await site.pass(20_000);
+          site.user = 'narrow';
+          assert.equal(await site.tell(task, { result: 7 }), 'lost');
+          site.user = 'all';
+          assert.deepEqual(
+            [await site.tell(task, { result: 7 }), (await statusOf('x'))?.result],
+            isTaken ? ['lost', undefined] : ['ok', 7],
+          );
+        });
+      }
+
+      it('hear cancel and lost when an outage ends the session of their node', async () => {
+        const worker = await site.take(job);
+        await start('x');
+        site.registry.cutOff('b');
+        await site.pass(12_000);
+        assert.deepEqual([worker.events, await site.tell(worker.tasks[0])], [['cancel'], 'lost']);
+      });
+
       it('hear of a cancellation', async () => {
         const worker = await site.take(job);
         await start('x', 'y');
@@ -214,6 +248,15 @@ describe('workers over HTTP', function suite() {
       assert.equal(await site.tell(worker.tasks[0]), 'retry');
       await site.pass(30_000);
       assert.deepEqual([await site.tell(worker.tasks[0]), seen(await site.take(consumer, 'c'))], ['lost', 'a#2']);
+    });
+
+    it('hear no ok for an acknowledgement that an outage drops', async () => {
+      await append(['a']);
+      const [task] = (await site.take(consumer)).tasks;
+      site.kill('a', 'silent');
+      assert.equal(await site.tell(task), 'retry');
+      await site.pass(30_000);
+      assert.equal(await site.tell(task), 'lost');
     });
 
     it('fail when the stream is removed', async () => {

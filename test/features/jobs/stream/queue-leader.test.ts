@@ -3,6 +3,7 @@ import { must } from '../../../../src/core/assert.js';
 import { sleep } from '../../../../src/core/time/waiting.js';
 import type { JobHandler, JobOptions, JobRun, Jobs } from '../../../../src/features/jobs/api.js';
 import { jobs as jobsFeature } from '../../../../src/features/jobs/feature.js';
+import { jobsContract } from '../../../../src/features/jobs/wires.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../../src/state/registry/sim/memory-registry.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
@@ -119,6 +120,16 @@ describe('the stream of a job @slow', function streams() {
     });
   }
 
+  it('gets the runs only when it can lose its leader', async () => {
+    await startCluster(three);
+    const host = hostOf(sim.node('a'));
+    const { leaders } = await sim.settle(host.use(jobsFeature));
+    await sim.settle(leaders.move('work').then(() => sim.kill('a', 'reset')));
+    await define({});
+    await start(['x']);
+    assert.equal((await wait('x')).state, 'done');
+  });
+
   it('stays small, and has its oldest runs after a power failure of all its nodes', async () => {
     await startCluster(three);
     await define({ keep: '1s', concurrency: 50 }, ({ id, input }) => id === 'old' && input);
@@ -216,13 +227,18 @@ describe('the stream of a job @slow', function streams() {
     assert.deepEqual((await info()).consumers, []);
   });
 
-  it('does not hide the other jobs while it is away', async () => {
+  it('is not counted as empty while it is away, and does not hide the other jobs', async () => {
     await startCluster(three);
     await define({});
     await sim.pass(6000);
     await ask((jobs) => jobs.start('other', { id: 'x' }));
     sim.failPower(...three);
-    const [other, work] = await sim.settle((await hostOf(sim.node('app')).use(jobsFeature)).summarize(), 5000);
+    const client = sim.node('app').rpc.client(jobsContract);
+    await assert.rejects(sim.settle(client.jobs(undefined, { node: 'app' })), {
+      code: 'deadline-exceeded',
+      message: /job work/,
+    });
+    const [other, work] = await sim.settle(client.jobs({ partial: true }, { node: 'app' }), 5000);
     assert.equal(other?.runs.waiting, 1);
     assert.match(work?.error ?? '', /scalebus-job.work/);
   });
