@@ -83,7 +83,7 @@ export function refuseFileStream(): ClusterError {
 /** The headers that each kind of sender cannot set. */
 const systemHeaders = {
   /** Another cluster keeps the marks that end loops and find repetitions. */
-  edge: /^(?:scalebus-(?:user|route|noted|context)|mqtt-retainer)$/,
+  edge: /^(?:scalebus-(?:user|route|noted|context|forwarded\/caller)|mqtt-retainer)$/,
   /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
   client:
     /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher|mqtt-retainer)$)/,
