@@ -67,6 +67,7 @@ export class OwnEvent implements BusEvent {
   readonly value: unknown;
   readonly headers: Readonly<Record<string, string>>;
   readonly source: string;
+  readonly #expiresAt: MonotonicMs | undefined;
   readonly #patterns: readonly TopicPattern[];
   #packed: Uint8Array | undefined;
   #captures: Readonly<Record<string, string>> | undefined;
@@ -76,8 +77,15 @@ export class OwnEvent implements BusEvent {
     this.value = value;
     this.headers = event.headers;
     this.source = event.source;
+    this.#expiresAt = event.expiresAt;
     this.#patterns = patterns;
     this.#packed = value === event.value ? SharedEvent.findPacked(event) : undefined;
+  }
+
+  /** `SharedEvent.expiresAt` of either kind of event. */
+  static findExpiry(event: BusEvent): MonotonicMs | undefined {
+    if (event instanceof SharedEvent) return event.expiresAt;
+    return #expiresAt in event ? event.#expiresAt : undefined;
   }
 
   /** See `SharedEvent.findPacked`. */

@@ -9,7 +9,7 @@ import type { BusEvent, CurrentGroupStrategy, PublishOptions, Receipt } from './
 import { type Bypassed, type ChooseBypassed, leaveOut } from './bypass.js';
 import { bypassHeader, groupOnlyMark } from './bypass-mark.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
-import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
+import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { ExplainedGroup } from './explain.js';
 import { Barrier } from './barrier.js';
@@ -148,10 +148,19 @@ export class Publisher {
   }
 
   /** See `BusBypass.passOn`. */
-  passOn({ topic, value, headers }: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
+  passOn(event: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
+    const { topic, value, headers } = event;
+    const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
+    if (ttlMs < 0) return nothingWatched;
     checkHeaderTexts({ [bypassHeader]: groupOnlyMark, ...headers });
     const broadcast = findTopicFault(topic) !== undefined;
-    const wide = { topic, broadcast, options: { headers }, watch, mark: groupOnlyMark };
+    const wide = {
+      topic,
+      broadcast,
+      options: { headers, ...(ttlMs < Infinity && { ttlMs }) },
+      watch,
+      mark: groupOnlyMark,
+    };
     const { sent, isLocal, done } = this.#sendAgain(wide, value, [group], new Set(except));
     watch.done?.hold();
     done?.whenOpen(() => watch.done?.settle(done.failed === 0));

@@ -72,11 +72,16 @@ export function requireWork(take: Take, caller: RightHolder): void {
   limitPatterns(topics);
   // A member takes its events from the others, so it must be allowed to read all of them.
   for (const { text } of topics.flatMap((pattern) => parsePattern(pattern))) {
-    if (caller.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'))) continue;
+    if (caller.allows('subscribe', toSampleTopic(text))) continue;
     throw new ClusterError('unauthorized', `${caller.name} needs the right subscribe for all of ${text}`, {
       ran: false,
     });
   }
+}
+
+/** A topic that a permission matches only if it has wildcards where this pattern in normal form has them. */
+export function toSampleTopic(pattern: string): string {
+  return pattern.replaceAll('**', '%/%').replaceAll('*', '%');
 }
 
 /** The shortest `keep` of all definitions counts, so this option can erase the ids and results of the whole job. */

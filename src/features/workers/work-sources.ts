@@ -11,6 +11,7 @@ import { FaultLog } from '../../core/fault-log.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { every } from '../../core/time/every.js';
 import { sleep } from '../../core/time/waiting.js';
+import { findTopicFault, parsePattern } from '../../core/topic.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import type { Delivery } from '../../state/streams/api.js';
@@ -18,7 +19,7 @@ import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/a
 import { streams } from '../../state/streams/feature.js';
 import { jobs } from '../jobs/feature.js';
 import type { Take } from './options.js';
-import { isKeep, type WorkId } from './work-rights.js';
+import { isKeep, toSampleTopic, type WorkId } from './work-rights.js';
 import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
 
@@ -192,10 +193,14 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
 function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const drop = createDropReport(parts);
+  const faults = new FaultLog(host.parts.clock, host.parts.logger);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
-    if (!caller.principal.allows('receive', { topic, value })) {
+    const isBroadcast = findTopicFault(topic) !== undefined;
+    const topics = isBroadcast ? parsePattern(topic).map(({ text }) => toSampleTopic(text)) : [topic];
+    if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
       const error = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
-      session.close(error);
+      // A broadcast can be wider than the topics of the group.
+      if (!isBroadcast) session.close(error);
       // It is not passed on, or it would end one worker after the other.
       throw error;
     }
@@ -204,7 +209,7 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   // It throws for a publisher that waits for the handler.
   const recover = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
-      host.parts.logger.warn('a worker failed, and its event is lost', { group: id.name, topic: event.topic, error });
+      faults.warn('a worker failed, and its event is lost', id.name, { group: id.name, topic: event.topic, error });
       throw error;
     }
     const isHandled = await (session.isOpen ? Promise.reject(error) : passOn(parts, event)).catch(drop);
@@ -236,7 +241,7 @@ async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boole
   // The other node reports a failure of its handler, and the bus reports a lost link.
   const isTaken = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');
   if (isTaken) return false;
-  throw new ClusterError('no-responders', 'no other member of the group takes the event');
+  throw new ClusterError('no-responders', 'the event has expired, or no other member of the group takes it');
 }
 
 function createDropReport({ host, id }: SourceParts): (error: unknown) => void {

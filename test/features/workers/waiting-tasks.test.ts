@@ -71,6 +71,17 @@ describe('the tasks that wait for a worker that leaves', function suite() {
     });
   }
 
+  it('are not passed on after their expiry', async () => {
+    await open();
+    const worker = await site.take(group);
+    for (const ttlMs of [100, 200, 9000]) site.node('a').bus.publish('/own/x', ttlMs, { ttlMs });
+    const member = subscribe('c', 'own');
+    await site.pass(1000);
+    worker.gone.cancel();
+    await site.pass(1000);
+    assert.deepEqual([member, dropped], [[9000], 1]);
+  });
+
   it('skip a node of an earlier release, and a member that has just left', async () => {
     await open();
     const worker = await site.take(group);

@@ -322,6 +322,14 @@ describe('workers over HTTP', function suite() {
       );
     });
 
+    it('get the broadcasts that their permission covers, and outlast wider ones', async () => {
+      site.user = 'narrow';
+      const worker = await site.take(group);
+      for (const pattern of ['/**', '/own/*']) site.node('a').bus.broadcast(pattern, pattern);
+      await site.pass(300);
+      assert.deepEqual([worker.events, seen(worker)], [[], '/own/*#1']);
+    });
+
     it('are not limited like the viewers of live data', async () => {
       for (let count = 0; count < 30; count += 1) assert.deepEqual((await site.take(group)).events, []);
     });
