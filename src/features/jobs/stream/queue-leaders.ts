@@ -147,12 +147,12 @@ export class QueueLeaders {
 
   /** Until they are in sync, none could take over, and the job would stop with the first leader. */
   async #awaitFollowers(job: string): Promise<boolean> {
-    const { directory } = await this.#host.use(streamsFeature);
+    const { directory, streams } = await this.#host.use(streamsFeature);
     const areInSync = (): boolean => {
       const place = directory.find(jobToStream(job));
       return place?.present === true && (place.copies?.length ?? 0) + 1 >= (place.definition.copies ?? 1);
     };
-    return waitUntil(this.#deps.clock, followersMs, areInSync, (check) => directory.listen(check));
+    return waitUntil(this.#deps.clock, followersMs, areInSync, (check) => streams.listen(check));
   }
 
   async #prepareStream(job: string, copies: 1 | 2 | 3, isMoved: boolean): Promise<void> {

@@ -10,6 +10,7 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { lagsOf } from '../../../../src/host/lags.js';
 import { registry as registryFeature } from '../../../../src/state/registry/feature.js';
+import { streams as streamsFeature } from '../../../../src/state/streams/feature.js';
 
 const stream = 'scalebus-job.work';
 const simPort = 7700;
@@ -62,7 +63,7 @@ async function startCluster(keepers: readonly string[], voters?: readonly string
   await sim.settle(sim.start('app', options));
 }
 
-describe('the stream of a job @slow', function streams() {
+describe('the stream of a job @slow', function suite() {
   this.timeout(120_000);
   const three = ['a', 'b', 'c'];
 
@@ -124,7 +125,17 @@ describe('the stream of a job @slow', function streams() {
     await startCluster(three);
     const host = hostOf(sim.node('a'));
     const { leaders } = await sim.settle(host.use(jobsFeature));
-    await sim.settle(leaders.move('work').then(() => sim.kill('a', 'reset')));
+    const { directory, streams } = await sim.settle(host.use(streamsFeature));
+    const first = Promise.allSettled([leaders.move('work')]);
+    const unlisten = streams.listen(() => {
+      if (directory.find(stream)?.present !== true) return;
+      unlisten();
+      for (const name of ['b', 'c']) sim.network.machine(name).loop.pause(12_000);
+    });
+    await sim.settle(first);
+    // The stream exists now, so this move does not wait for its creation.
+    await sim.settle(Promise.allSettled([leaders.move('work')]));
+    sim.kill('a', 'reset');
     await define({});
     await start(['x']);
     assert.equal((await wait('x')).state, 'done');
