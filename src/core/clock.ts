@@ -27,6 +27,8 @@ export interface Clock {
    * the order of the calls. It cannot be cancelled.
    */
   afterTurn(run: () => void): void;
+  /** @internal Like `afterTurn`, but `run` may come in a microtask if nothing else waits for the end of the turn by then. It keeps its place in the order. */
+  afterTurnOrSooner?(run: () => void): void;
   /** @internal Tells a simulation that work is due at this time of the wall clock, and that a timer looks for it each `lookMs`. That time is not skipped. */
   expect?(wallMs: number, lookMs: number): void;
   /** @internal In a simulation: the same clock for long timers that need not count the time that is skipped. Any other long timer prevents skipping. */

@@ -94,7 +94,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** The peer is an RSocket client or an account, and has logged in. */
-  get #isClient(): boolean {
+  #isClient(): boolean {
     const peer = this.#peer;
     return !this.isDialer && peer !== unknownPeer && (peer.role === 'stock' || peer.account !== undefined);
   }
@@ -155,7 +155,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state !== 'hello') return;
     this.#peer = peer;
     this.#state = 'up';
-    if (this.#isClient) {
+    if (this.#isClient()) {
       this.#intake?.throttle(peer.account ?? peer.name);
       if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#cut());
     } else this.#intake = undefined;
@@ -196,8 +196,11 @@ export class RsocketLink implements Link, RsocketEffects {
 
   // RsocketEffects.
 
-  flushSoon(): void {
-    this.#clock.afterTurn(this.#isClient ? this.#flushInTurn : this.#flush);
+  flushSoon(isLone = false): void {
+    const clock = this.#clock;
+    if (this.#isClient()) clock.afterTurn(this.#flushInTurn);
+    else if (isLone && clock.afterTurnOrSooner !== undefined) clock.afterTurnOrSooner(this.#flush);
+    else clock.afterTurn(this.#flush);
   }
 
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal {
@@ -355,7 +358,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
       const ending = this.#tellEnd(reason);
-      if (this.#isClient) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, ending);
+      if (this.#isClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, ending);
       else finishNow(ending);
     });
   }

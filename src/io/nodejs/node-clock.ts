@@ -62,6 +62,9 @@ function readNow(): number {
   return setTimeout === real.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
 }
 
+/** A test runner may replace `queueMicrotask`, but not the callbacks of a promise. */
+const settled = Promise.resolve();
+
 /**
  * The clock of this machine. Its timers do not keep the process alive. The end of a turn is the check phase of Node's event loop, after the
  * packets that have already arrived.
@@ -103,12 +106,30 @@ export class NodeClock implements Clock {
     this.#plan();
   }
 
+  afterTurnOrSooner(run: () => void): void {
+    if (this.#runs.push(run) === 1 && !this.#isPlanned) void settled.then(this.#endEarly);
+  }
+
+  /** The runs of a turn serve many requests, so they must not inherit the context of the first one. */
   #plan(): void {
     if (this.#isPlanned) return;
     this.#isPlanned = true;
+    runOutside(this.#setImmediate);
+  }
+
+  readonly #setImmediate = (): void => {
     setImmediate(this.#endTurn);
     if (setImmediate !== real.setImmediate) findRealTimers().setImmediate(this.#endTurn);
-  }
+  };
+
+  readonly #endEarly = (): void => {
+    if (this.#isPlanned) return;
+    try {
+      runOutside(this.#runAll);
+    } finally {
+      if (this.#runs.length > 0) this.#plan();
+    }
+  };
 
   /**
    * Runs twice, so that a link still sends in this turn what a lane has written in it. Anything after that waits for the next turn, so that
@@ -124,7 +145,7 @@ export class NodeClock implements Clock {
     }
   };
 
-  #runAll(): void {
+  readonly #runAll = (): void => {
     const runs = this.#runs;
     this.#runs = [];
     let done = 0;
@@ -137,7 +158,7 @@ export class NodeClock implements Clock {
       // The runs after one that threw still come.
       if (done < runs.length) this.#runs = [...runs.slice(done), ...this.#runs];
     }
-  }
+  };
 }
 
 /**

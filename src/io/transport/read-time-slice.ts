@@ -1,4 +1,5 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { readingMsMax } from './transport-defaults.js';
 
 /** The first packets of a client cost several times as much as its CONNECT, so with less time the admitted clients would fall behind. */
 const reservedMsMin = 12;
@@ -11,8 +12,13 @@ const reservedMsMin = 12;
 export class ReadTimeSlice {
   readonly #clock: Clock;
   readonly #sliceMs: number;
+  /**
+   * Reads within this time after `#begunAt` count for that slice, even in a later turn. So calls in quick succession need no `afterTurn` each.
+   * The short slices of clients have none.
+   */
+  readonly #graceMs: number;
   #waiting: (() => void)[] = [];
-  /** True from the first read of a turn until the end of that turn. */
+  /** True from the first read of a turn that is beyond `#graceMs`, until the end of that turn. */
   #isTurn = false;
   #isSpent = false;
   #begunAt: MonotonicMs;
@@ -21,6 +27,7 @@ export class ReadTimeSlice {
   constructor(clock: Clock, sliceMs: number) {
     this.#clock = clock;
     this.#sliceMs = sliceMs;
+    this.#graceMs = sliceMs < readingMsMax ? 0 : 1;
     this.#begunAt = clock.now();
   }
 
@@ -32,13 +39,15 @@ export class ReadTimeSlice {
 
   /** Says whether a connection may deliver bytes now. After it did, it MUST call `mayReadMore`. */
   mayRead(): boolean {
-    if (!this.#isTurn) this.#beginTurn();
+    if (!this.#isTurn && !this.#isInGrace(this.#clock.now())) this.#beginTurn();
     return !this.#isSpent;
   }
 
   /** Bytes were delivered. Says whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
-    this.#isSpent ||= this.#clock.now() - this.#begunAt >= this.#sliceMs;
+    const now = this.#clock.now();
+    if (!this.#isTurn && !this.#isInGrace(now)) this.#beginTurn(this.#begunAt);
+    this.#isSpent ||= now - this.#begunAt >= this.#sliceMs;
     return !this.#isSpent;
   }
 
@@ -55,9 +64,14 @@ export class ReadTimeSlice {
     this.mayReadMore();
   }
 
-  #beginTurn(): void {
+  #isInGrace(now: MonotonicMs): boolean {
+    // The time goes back when a test removes its fake timers.
+    return Math.abs(now - this.#begunAt) < this.#graceMs;
+  }
+
+  #beginTurn(begunAt = this.#clock.now()): void {
     this.#isTurn = true;
-    this.#begunAt = this.#clock.now();
+    this.#begunAt = begunAt;
     this.#clock.afterTurn(this.#takeTurns);
   }
 

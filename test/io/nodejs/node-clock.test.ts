@@ -64,6 +64,31 @@ describe("Node's clock", () => {
     assert.deepEqual(seen, ['a call', undefined]);
   });
 
+  for (const method of ['afterTurn', 'afterTurnOrSooner'] as const) {
+    it(`gives a run of ${method} nothing of the context in which it was planned`, async () => {
+      const [clock, storage] = [new NodeClock(), new AsyncLocalStorage<string>()];
+      const plan = (resolve: (store: unknown) => void): void => clock[method](() => resolve(storage.getStore()));
+      const seen = await storage.run('a call', () => new Promise(plan));
+      storage.disable();
+      assert.equal(seen, undefined);
+    });
+  }
+
+  it('runs work before the end of the turn only if no other work waits for it, and keeps the order', async () => {
+    const clock = new NodeClock();
+    const runAll = async (...methods: ('afterTurn' | 'afterTurnOrSooner')[]): Promise<string> => {
+      let order = '';
+      for (const [index, method] of methods.entries()) clock[method](() => void (order += String(index)));
+      await Promise.resolve();
+      order += '|';
+      await new Promise((resolve) => void setImmediate(resolve));
+      return order;
+    };
+    assert.equal(await runAll('afterTurnOrSooner', 'afterTurnOrSooner'), '01|');
+    assert.equal(await runAll('afterTurn', 'afterTurnOrSooner'), '|01');
+    assert.equal(await runAll('afterTurnOrSooner', 'afterTurn'), '|01');
+  });
+
   describe('under the fake timers of a test runner', () => {
     let fake: FakeTimers | undefined;
     afterEach(() => fake?.restore());

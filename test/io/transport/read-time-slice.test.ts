@@ -3,6 +3,7 @@ import { Socket } from 'node:net';
 import { mock } from 'node:test';
 import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
+import { readingMsMax } from '../../../src/io/transport/transport-defaults.js';
 import { TurnClock } from './turn-clock.js';
 
 describe('time slice for reading', () => {
@@ -22,6 +23,27 @@ describe('time slice for reading', () => {
       clock.turn(0);
       assert.equal(clock.planned, 0, 'and keeps no idle loop awake');
     }
+  });
+
+  it('of links waits for the end of one turn in a millisecond, however many short reads come', () => {
+    const clock = new TurnClock();
+    const timeSlice = new ReadTimeSlice(clock, readingMsMax);
+    const ended = Array.from({ length: 160 }, () => {
+      clock.pass(1 / 16);
+      assert.ok(timeSlice.mayRead() && timeSlice.mayReadMore());
+      return clock.turn(0);
+    });
+    assert.equal(ended.filter(Boolean).length, 10);
+  });
+
+  it('of links counts a long read that begins within that millisecond', () => {
+    const clock = new TurnClock();
+    const timeSlice = new ReadTimeSlice(clock, readingMsMax);
+    const work = mock.fn(() => clock.pass(readingMsMax / 2));
+    for (let read = 0; read < 3; read += 1) timeSlice.runSoon(work);
+    assert.equal(work.mock.callCount(), 2);
+    clock.turn(0);
+    assert.equal(work.mock.callCount(), 3);
   });
 
   it('lets waiting connections take turns, also when one of them throws', () => {

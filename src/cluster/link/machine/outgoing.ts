@@ -15,7 +15,7 @@ import type { RsocketStream } from './stream.js';
 export class Outgoing {
   readonly #target: ByteTarget;
   readonly #options: EngineOptions;
-  readonly #flushSoon: () => void;
+  readonly #flushSoon: (isLone: boolean) => void;
   readonly #buffer: SendBuffer;
   readonly #writer: FrameWriter;
   readonly #long: LongPayloads<RsocketStream>;
@@ -23,9 +23,12 @@ export class Outgoing {
   #waiting: RsocketStream[] = [];
   #isChoked = false;
   #isFlushDue = false;
+  /** Frames since the last read, and in the last such interval that had any. */
+  #frames = 0;
+  #framesBefore = 0;
 
-  /** `flushSoon` MUST cause one call of `flush` after this turn of the event loop, never inside the call. */
-  constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: () => void) {
+  /** `flushSoon` MUST cause one call of `flush`, never inside the call; see `RsocketEffects.flushSoon`. */
+  constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: (isLone: boolean) => void) {
     this.#target = target;
     this.#options = options;
     this.#flushSoon = flushSoon;
@@ -39,6 +42,12 @@ export class Outgoing {
   trust(): void {
     this.#long.isAnnouncing = true;
     this.#flowWindow.isOn = true;
+  }
+
+  /** Bytes of the peer have arrived. */
+  onRead(): void {
+    if (this.#frames > 0) this.#framesBefore = this.#frames;
+    this.#frames = 0;
   }
 
   /** The peer answered a probe of long payloads. */
@@ -228,13 +237,14 @@ export class Outgoing {
 
   #written(): void {
     if (this.#target.bufferedBytes > this.#options.highWaterBytes) this.#isChoked = true;
-    if (!this.#isFlushDue) this.#askFlush();
+    this.#frames += 1;
+    if (!this.#isFlushDue) this.#askFlush(this.#frames === 1 && this.#framesBefore === 1 && this.#long.isEmpty);
   }
 
-  #askFlush(): void {
+  #askFlush(isLone = false): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    this.#flushSoon();
+    this.#flushSoon(isLone);
   }
 }
 

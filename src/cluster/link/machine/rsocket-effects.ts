@@ -4,8 +4,11 @@ import type { Setup, SetupRefusal } from './setup.js';
 
 /** What the engine tells its owner. The methods MUST NOT throw, except `onRequest`: an exception there ends only that stream. */
 export interface RsocketEffects {
-  /** Bytes are encoded: call `flush` once, after this turn of the event loop. Not called again before that `flush`. */
-  flushSoon(): void;
+  /**
+   * Bytes are encoded: call `flush` once, after this turn of the event loop. Not called again before that `flush`.
+   * `isLone`: single frames alternate with reads, so no second frame is expected, and `flush` need not wait for the end of the turn.
+   */
+  flushSoon(isLone?: boolean): void;
   /** A client sent SETUP. Accept it, refuse it, or return `'wait'` and call `acceptSetup` or `refuseSetup` later. */
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal;
   /** The peer sent a request. `stream.payload` is valid only during the call. Returns the sink that listens to the stream. */

@@ -71,7 +71,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#options = options;
     this.#now = deps.now;
     this.#reader = new FrameReader(options.untrustedFrameMaxBytes);
-    this.#out = new Outgoing(deps.target, deps.pool, options, () => deps.effects.flushSoon());
+    this.#out = new Outgoing(deps.target, deps.pool, options, (isLone) => deps.effects.flushSoon(isLone));
     this.#streams = new Streams(deps.isClient, options.firstStreamId);
     this.#incoming = new Incoming({ host: this, streams: this.#streams, pool: deps.pool }, options);
     this.#connection = new ConnectionFrames(this, { effects: deps.effects, isClient: deps.isClient });
@@ -136,6 +136,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   /** Reads received bytes; they are valid only during the call. */
   receive(now: MonotonicMs, bytes: Uint8Array): void {
     this.#now = now;
+    this.#out.onRead();
     this.view.chunk = bytes;
     this.view.chunkNumber += 1;
     this.#reader.read(bytes, this);
