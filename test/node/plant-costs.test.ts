@@ -188,6 +188,11 @@ describe('the same nodes with a fleet of slow devices, at 167 reports a second @
       await cluster.pass(50);
       assert.equal(client.openCount, 1);
       client.publish(topic, '{"n":2}', 0);
+      // Nor does it hold up what the client sends next.
+      let heard = 0;
+      cluster.node('a').bus.subscribe(`/mqtt/after/${name}`, () => void (heard += 1));
+      client.publish(`after/${name}`, 'live', 0);
+      assert.ok((await time(cluster, () => heard === 1)) < beatMs);
       await cluster.pass(500);
       const read = async (): Promise<string> => {
         let all = '';

@@ -1,5 +1,5 @@
 import { performance, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { readHeapLimit, readNodeFlags } from './read-heap.js';
 
 /** Node.js does not promise what a flag does that is set at run time. So later versions keep their defaults until they are tested. */
@@ -13,6 +13,8 @@ const growingPercent = 50;
 const smallLimitBytes = 768 * 2 ** 20;
 /** A semi-space stops doubling above this size, usually at 16 MiB. That is the limit of Node.js 20 and 22, while 24 goes on to 64 MiB. */
 const semiSpaceBytes = 12 * 2 ** 20;
+/** The collection that shrinks a heap of this size pauses the process for up to 360 ms. In a larger one it could outlast a lease. */
+const shrunkBytesMax = 320 * 2 ** 20;
 /** A process is busy from a second in which its event loop works for this share of the time, until `calmMs` after the last one. */
 const busyShare = 0.8;
 const sampleMs = 1000;
@@ -44,10 +46,11 @@ export function sizeHeap(): void {
 function chooseFlags(isCalm: boolean): readonly string[] {
   const young = isCalm ? getHeapSpaceStatistics().find((space) => space.space_name === 'new_space') : undefined;
   const youngBytes = young === undefined ? 0 : young.space_used_size + young.space_available_size;
+  const shrinks = youngBytes > 2 * semiSpaceBytes && getHeapStatistics().used_heap_size < shrunkBytesMax;
   return [
     `--heap-growing-percent=${isCalm && readHeapLimit() > smallLimitBytes ? growingPercent : 0}`,
     `--semi-space-growth-factor=${youngBytes > semiSpaceBytes ? 1 : 2}`,
     // It brings an incremental collection that shrinks both generations, and so ends itself.
-    youngBytes > 2 * semiSpaceBytes ? '--optimize-for-size' : '--no-optimize-for-size',
+    shrinks ? '--optimize-for-size' : '--no-optimize-for-size',
   ];
 }
