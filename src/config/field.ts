@@ -166,9 +166,9 @@ export interface ReadOptions {
   readonly allowsUnknown?: boolean;
   /** A field with nothing after its colon counts as not given. With `except-data`, a field that takes any value keeps its `null`. @defaultValue it is refused */
   readonly allowsEmpty?: boolean | 'except-data';
-  /** Errors do not show a string that stands instead of a switch, a list or a group. It may be a secret in the wrong line. */
+  /** Errors do not show a string that is given in place of a switch, a list or a group. It may be a secret in the wrong line. */
   readonly hidesTexts?: boolean;
-  /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so it is not a default. */
+  /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so this check is off by default. */
   readonly refusesGrouping?: boolean;
   /** Completes a relative path. @defaultValue it stays as it is */
   readonly toPath?: (path: string) => string;

@@ -13,7 +13,7 @@ import { nodeFields } from './node-fields.js';
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions extends Given<typeof nodeFields> {}
 
-/** Certificates of a node, in PEM formats or as paths of files that are read again when they change. */
+/** Certificates of a node, as PEM strings or as paths of files that are read again when they change. */
 export interface TlsOptions extends Given<typeof linkTlsFields> {}
 
 type ReadOptions = Resolved<typeof nodeFields>;

@@ -5,7 +5,7 @@ export interface BridgeFailure {
   /**
    * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
    * it goes to the dead letters. `unclear`: the server has answered with an error that the message or the server may have caused. Set it for all
-   * messages of the failed request: the bridge sends them in halves, and discards one only if others pass. `wait`: the part of the server
+   * messages of the failed request: the bridge sends them in halves, and dead-letters one only if others pass. `wait`: the part of the server
    * that has its key is down. Like `retry`, but it uses no attempt, whatever passes elsewhere. Name that part in `reason`: of the keys with
    * one reason, only one is tried at a time, and the others follow when it passes.
    */

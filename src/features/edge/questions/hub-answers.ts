@@ -6,7 +6,7 @@ import type { DeviceRef } from '../../devices/api/device.js';
 import { hubQuestionsContract } from '../edge-contract.js';
 
 /**
- * In the cluster of an edge, adds what the hub has for a device. A query fails while the hub is down: with a part of its values, a device would
+ * In the cluster of an edge, adds what the hub has for a device. A request fails while the hub is unreachable: with a part of its values, a device would
  * undo the others.
  */
 export function extend(host: FeatureHost<{ readonly edge: unknown }>): AddAnswers {
