@@ -43,8 +43,9 @@ function convert(source: SourceFile): Imported {
     const name = drawName(given || 'bridge', names);
     return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
   });
-  if (bridges.length > 0)
+  if (bridges.length > 0) {
     notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data directory');
+  }
   const leftOut = top.listLeftOut(
     (option) => reasons.find(([pattern]) => pattern.test(option))?.[1] ?? 'a bridge has no such setting',
   );

@@ -331,9 +331,9 @@ export class BusRoutes {
   #onIntake(event: BusEvent): Taken | undefined {
     const { clock, reports, onProgramMessage } = this.#deps;
     const topic = this.#findTopic(event);
-    if (topic === undefined)
+    if (topic === undefined) {
       reports.add('messagesRefused', '', 'the topic of a program is not an MQTT topic', event.topic);
-    else if (this.#waiting.mustWait(event)) return this.#waiting.add(event, topic, onProgramMessage);
+    } else if (this.#waiting.mustWait(event)) return this.#waiting.add(event, topic, onProgramMessage);
     else onProgramMessage(eventToMessage(event, topic, clock.now()));
     return undefined;
   }
@@ -434,8 +434,9 @@ function toRefusal({ code }: ClusterError): number {
 
 /** Somebody is waiting for a request or a response of MQTT 5, which may pass a rule or a bridge. */
 function mayLinger({ pace }: DurablePublisher, { publisher, properties }: Message): boolean {
-  if ((properties?.responseTopic ?? properties?.correlationData) === undefined)
+  if ((properties?.responseTopic ?? properties?.correlationData) === undefined) {
     return pace?.mayLinger(publisher) === true;
+  }
   pace?.hurry(publisher);
   return false;
 }

@@ -175,8 +175,9 @@ export class ResourceMirror {
   }
 
   #fail(error: unknown): void {
-    if (this.#fault === undefined)
+    if (this.#fault === undefined) {
       this.#deps.logger.error('resources cannot be read; those already running continue', { error });
+    }
     this.#fault = ClusterError.from(error, 'internal');
   }
 }

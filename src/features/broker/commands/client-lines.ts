@@ -43,8 +43,9 @@ export function retainedToLine({
   qos,
   payload,
 }: Omit<ShownRetained, 'payload'> & Partial<ShownRetained>): string {
-  if (payload === undefined)
+  if (payload === undefined) {
     return `${escapeControls(topic)}  QoS ${qos}  (the payload needs the subscribe permission)`;
+  }
   const start = `${escapeControls(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
   return `${escapeControls(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
 }
