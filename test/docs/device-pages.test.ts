@@ -12,8 +12,8 @@ describe('the guides to devices', () => {
 
   it('write a scaled value to the Modbus register 40011', () => {
     const { registers }: { registers: { limit: ModbusRegister } } = parse(readNamedBlock(listeners, 'modbus'));
-    const requests = resolveRegisters({ limit: registers.limit }).map((limit) => [...valueToRequest(limit, 16.5)]);
-    assert.deepEqual(requests, [[6, 0, 10, 0, 165]]);
+    const requests = resolveRegisters({ limit: registers.limit }).map((limit) => valueToRequest(limit, 16.5));
+    assert.deepEqual(requests, [Uint8Array.of(6, 0, 10, 0, 165)]);
   });
 
   it('read an existing broker with an included protocol', async () => {
