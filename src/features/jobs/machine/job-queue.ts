@@ -60,7 +60,8 @@ export class JobQueue {
   /** Without the last run by the schedule, which always stays. */
   readonly ended = { count: 0, size: 0 };
   readonly #table = new HeadTable();
-  readonly #ready = this.#sortBy(byPriority);
+  /** By their losses, so that no step walks past the runs that wait to be tried alone. */
+  readonly #ready = new Map<number, SortedList<number>>();
   readonly #due = this.#sortBy(
     (table, left, right) => table.atMs(left) - table.atMs(right) || byStart(table, left, right),
   );
@@ -113,9 +114,10 @@ export class JobQueue {
     if (this.#find(cell) === head) this.#table.write(cell, head);
   }
 
-  /** The first waiting runs, in the order in which they begin. */
+  /** The first `count` waiting runs for each number of losses, all in the order in which they begin. */
   findReady(count: number): readonly RunHead[] {
-    return this.#ready.slice(count).map((cell) => this.#table.read(cell));
+    const cells = [...this.#ready.values()].flatMap((list) => list.slice(count));
+    return cells.toSorted(this.#breakTies(byPriority)).map((cell) => this.#table.read(cell));
   }
 
   /** The delayed runs whose time has come. */
@@ -144,10 +146,19 @@ export class JobQueue {
   }
 
   #sortBy(compare: typeof byStart): SortedList<number> {
+    return new SortedList(this.#breakTies(compare));
+  }
+
+  #breakTies(compare: typeof byStart): (left: number, right: number) => number {
     const table = this.#table;
-    return new SortedList((left, right) =>
-      left === right ? 0 : compare(table, left, right) || (table.key(left) < table.key(right) ? -1 : 1),
-    );
+    return (left, right) =>
+      left === right ? 0 : compare(table, left, right) || (table.key(left) < table.key(right) ? -1 : 1);
+  }
+
+  #readyOf({ losses }: RunHead): SortedList<number> {
+    const list = this.#ready.get(losses) ?? this.#sortBy(byPriority);
+    this.#ready.set(losses, list);
+    return list;
   }
 
   #index(cell: number, head: RunHead | undefined, step: 'add' | 'delete'): void {
@@ -159,7 +170,7 @@ export class JobQueue {
     sums.count += sign;
     sums.size += sign * head.size;
     if (sums === this.ended) this.#ended[step](cell);
-    else if (head.claim === undefined) (head.state === 'waiting' ? this.#ready : this.#due)[step](cell);
+    else if (head.claim === undefined) (head.state === 'waiting' ? this.#readyOf(head) : this.#due)[step](cell);
     else if (step === 'add') this.claimed.set(head.key, head);
     else this.claimed.delete(head.key);
   }

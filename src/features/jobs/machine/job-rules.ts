@@ -63,12 +63,9 @@ function countFreeTrials(concurrencies: ReadonlyMap<string, number>, { trying }:
 
 /** The first waiting runs, of which at most `trials` are tried alone. */
 function findNext(queue: JobQueue, count: number, trials: number, terms: ClaimTerms): readonly RunHead[] {
-  for (let length = count; ; length *= 4) {
-    const ready = queue.findReady(length);
-    let left = trials;
-    const next = ready.filter((run) => !isTriedAlone(run, terms) || (left -= 1) >= 0);
-    if (next.length >= count || ready.length < length) return next.slice(0, count);
-  }
+  let left = trials;
+  const next = queue.findReady(count).filter((run) => !isTriedAlone(run, terms) || (left -= 1) >= 0);
+  return next.slice(0, count);
 }
 
 /** True for a run that may kill its process. */

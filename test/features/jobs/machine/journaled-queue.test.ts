@@ -31,7 +31,7 @@ describe('the queue of a leader', () => {
       machine.change(`start ${step}`, [toStart(`订${random.below(3000)}`, input, random.below(5))], Infinity);
       if (random.below(4) > 0) continue;
       const offer = { node: 'a', worker: 'w', fences: [step], takeoversMax: 10 };
-      const run = must(machine.claim(machine.queue.findReady(1), offer, step)[0], 'a claim');
+      const run = must(machine.claim(machine.queue.findReady(1).slice(0, 1), offer, step)[0], 'a claim');
       if (random.below(3) === 0) machine.release([run]);
       const ended = recordToText({ id: run.key, state: 'done', attempt: 1, node: 'a', endedAtMs: step });
       if (random.below(3) > 0) machine.change(`end ${step}`, [[run.key, 'claimed', run.version, 'ended', ended]], 0);
