@@ -61,7 +61,14 @@ export class QueueLeaders {
 
   /** Gives a job its stream, if that is as safe as the registry, and all its nodes can follow. */
   move(job: string): Promise<boolean> {
-    return runOutside(() => this.#inTurn(() => this.#move(job)));
+    const { calls, registry: keys } = this.#deps;
+    return runOutside(async () => {
+      const state = await this.#inTurn(() => this.#prepareMove(job));
+      if (state !== 'prepared') return state === 'moved';
+      // Other moves get their turn meanwhile.
+      if (!(await this.#awaitFollowers(job))) return false;
+      return this.#inTurn(async () => calls.isRunning && markMoved(job, keys, this.#listMembers()));
+    });
   }
 
   findLags(): readonly FoundLag[] {
@@ -134,15 +141,18 @@ export class QueueLeaders {
     return { open: this.#runsMax - open, all: this.#runsMax - open - ended };
   }
 
-  async #move(job: string): Promise<boolean> {
+  #listMembers(): readonly string[] {
+    return this.#host.members().map(({ name }) => name);
+  }
+
+  async #prepareMove(job: string): Promise<'refused' | 'prepared' | 'moved'> {
     const { calls, registry: keys } = this.#deps;
     const copies = await this.#findCopies();
-    if (copies === undefined) return false;
-    const members = this.#host.members().map(({ name }) => name);
+    if (copies === undefined) return 'refused';
     const isMoved = await hasMark(new JobPaths(job), keys);
-    if (!isMoved && (calls.isUpgrading() || (await hasForeignWorker(job, keys, members)))) return false;
+    if (!isMoved && (calls.isUpgrading() || (await hasForeignWorker(job, keys, this.#listMembers())))) return 'refused';
     await this.#prepareStream(job, copies, isMoved);
-    return isMoved || ((await this.#awaitFollowers(job)) && calls.isRunning && markMoved(job, keys, members));
+    return isMoved ? 'moved' : 'prepared';
   }
 
   /** Until they are in sync, none could take over, and the job would stop with the first leader. */

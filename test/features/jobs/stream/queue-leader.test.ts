@@ -126,15 +126,16 @@ describe('the stream of a job @slow', function suite() {
     const host = hostOf(sim.node('a'));
     const { leaders } = await sim.settle(host.use(jobsFeature));
     const { directory, streams } = await sim.settle(host.use(streamsFeature));
-    const first = Promise.allSettled([leaders.move('work')]);
+    const first = leaders.move('work');
     const unlisten = streams.listen(() => {
       if (directory.find(stream)?.present !== true) return;
       unlisten();
       for (const name of ['b', 'c']) sim.network.machine(name).loop.pause(12_000);
     });
-    await sim.settle(first);
-    // The stream exists now, so this move does not wait for its creation.
-    await sim.settle(Promise.allSettled([leaders.move('work')]));
+    assert.equal(await sim.settle(first), false);
+    // The stream exists now, so these moves wait only for its followers, and all at once.
+    const later = Promise.all(range(3).map(() => leaders.move('work')));
+    assert.deepEqual(await sim.settle(later, 3000), [false, false, false]);
     sim.kill('a', 'reset');
     await define({});
     await start(['x']);
