@@ -22,7 +22,7 @@ import { readJobValue, resultToJobValue, toJobValue } from './job-values.js';
 
 /** Time for an aborted handler to end before its run is given back. */
 export const abortMs = 2000;
-/** An outcome outlasts the session of its node until it has waited this long. */
+/** A result outlasts the session of its node until it has waited this long. */
 const lateMs = 600_000;
 
 /** A newer version of the program may accept an input that this one refuses. These pauses give a deploy five minutes. */
@@ -56,8 +56,8 @@ export class JobAttempt {
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
   #isInputAccepted = false;
   #hasReturned = false;
-  /** The handler has ended while the run was held. Any other one may have left its work undone. */
-  #isComplete = false;
+  /** Set if the handler has ended while the run was held. Any other one may have left its work undone. */
+  #completion: 'fulfilled' | 'rejected' | undefined;
 
   /** A run that is not wanted any more goes back unseen. */
   constructor(job: JobContext, grant: Grant, isWanted: boolean) {
@@ -107,8 +107,8 @@ export class JobAttempt {
       this.#count('aborted');
       return this.#givenUp ?? this.#putBack({ handovers: this.#record.handovers + 1 });
     }
-    this.#isComplete = true;
     const [outcome] = await work;
+    this.#completion = outcome.status;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
     const mayWait = !this.#isInputAccepted && this.#record.handovers < refusals.countMax;
     return mayWait ? this.#refuse(outcome.reason) : this.#failTry(outcome.reason);
@@ -255,20 +255,21 @@ export class JobAttempt {
 
   async #store(outcome: Outcome): Promise<boolean> {
     const { session, settle, head } = this.#grant;
-    const { clock, calls, store, logger } = this.#job;
+    const { clock, calls, store, faults, name } = this.#job;
     this.#hasReturned = true;
     const change = this.#toChange(outcome);
-    const untilMs = this.#isComplete ? clock.now() + lateMs : -Infinity;
+    // The outage itself may have made the handler throw, and that must not use up a try.
+    const mayBeLate = this.#completion === 'fulfilled';
+    const untilMs = mayBeLate ? clock.now() + lateMs : -Infinity;
     const isStored = await this.#persist(
       'outcome',
       () => session.isValid || (calls.isRunning && clock.now() < untilMs),
-      async () => (await settle(change)) || (this.#isComplete && store.settleLate(head, change)),
+      async () => (await settle(change)) || (mayBeLate && store.settleLate(head, change)),
     );
-    if (isStored === true) return this.#isComplete;
-    if (this.#isComplete || !session.isValid) {
-      const why = session.isValid ? 'this node no longer holds the run' : 'this node has lost its registry session';
-      logger.warn('the outcome of a job is dropped; the run repeats unless it has ended', this.#describe(why));
-    }
+    if (this.#completion === undefined) return false;
+    if (isStored === true) return true;
+    const why = session.isValid ? 'this node no longer holds the run' : 'this node has lost its registry session';
+    faults.warn('the outcome of a job is dropped; the run repeats unless it has ended', name, this.#describe(why));
     return false;
   }
 

@@ -1,3 +1,4 @@
+import type { FaultLog } from '../../core/fault-log.js';
 import type { ActiveJobRun, ProxyRun } from './api.js';
 import type { JobContract } from './define-job.js';
 import type { JobPaths } from './job-records.js';
@@ -9,6 +10,7 @@ import type { JobsDeps } from './job-deps.js';
 /** What the parts of one defined job share. */
 export interface JobContext extends JobsDeps, JobContract {
   readonly probation: Probation;
+  readonly faults: FaultLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;
   readonly store: JobStore;

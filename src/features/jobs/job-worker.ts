@@ -35,7 +35,7 @@ export class JobWorker {
   /** Those with a claim in the registry. Each stays until the watch shows that its claim is gone. */
   readonly #attempts = new Map<string, JobAttempt>();
   /** Also has the attempts that have lost their claim, and whose handlers still get time to end. */
-  readonly #unended = new Set<JobAttempt>();
+  readonly #unended = new Map<JobAttempt, RegistrySession>();
   readonly #age = new WaitingAge();
   #stream: StreamClaims | undefined;
   #changedAtMs = 0;
@@ -206,7 +206,7 @@ export class JobWorker {
 
   #begin(grant: Grant, isWanted: boolean): JobAttempt {
     const attempt = new JobAttempt(this.#job, grant, isWanted && this.#leaving === undefined);
-    this.#unended.add(attempt);
+    this.#unended.set(attempt, grant.session);
     void attempt.ended.then(() => {
       this.#unended.delete(attempt);
       return this.#stream?.refresh();
@@ -248,7 +248,7 @@ export class JobWorker {
   }
 
   async #allEnded(): Promise<void> {
-    await Promise.all(Array.from(this.#unended, ({ ended }) => ended));
+    await Promise.all(Array.from(this.#unended.keys(), ({ ended }) => ended));
   }
 
   async #stop(): Promise<void> {
@@ -257,7 +257,7 @@ export class JobWorker {
     // The time of an earlier `drain` counts.
     await endsInTime(clock, Math.max(0, sinceMs + drainMs - clock.now()), gone);
     const reason = new ClusterError('stopped', `this node no longer runs the job ${name}`);
-    for (const attempt of this.#unended) attempt.abort(reason);
+    for (const attempt of this.#unended.keys()) attempt.abort(reason);
     await endsInTime(clock, abortMs + tickMs, gone);
   }
 
@@ -280,8 +280,8 @@ export class JobWorker {
       this.#takeClaims(await store.keys.readBoard());
     });
     await left;
-    // Outcomes that outlast the session must not keep the job from being defined again.
-    if (this.#session !== undefined) await Promise.allSettled([unlessAborted(this.#allEnded(), this.#session.lost)]);
+    // Outcomes that outlast their session must not keep the job from being defined again.
+    await Promise.allSettled(Array.from(this.#unended, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
     await endsInTime(clock, abortMs, this.#allEnded());
     // Until here the watch brings the notification of a cancellation.
     this.#watch?.unsubscribe();

@@ -4,6 +4,7 @@ import { onAbort, unlessAborted } from '../../core/abort-listener.js';
 import { after } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
 import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../core/option-checks.js';
 import { checkName } from '../../core/stored-values.js';
 import { nextTurn } from '../../core/time/waiting.js';
@@ -58,6 +59,7 @@ export class NodeJobs implements Jobs {
   readonly #deps: JobsDeps;
   readonly #workers = new Map<string, JobWorker>();
   readonly #probation: Probation;
+  readonly #faults: FaultLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
   #proxies = 0;
@@ -66,6 +68,7 @@ export class NodeJobs implements Jobs {
     this.leaders = leaders;
     this.#deps = deps;
     this.#probation = new Probation(deps.clock);
+    this.#faults = new FaultLog(deps.clock, deps.logger);
     this.#removeLags = lags.add(() => [leaders, ...this.#workers.values()].flatMap((source) => source.findLags()));
   }
 
@@ -275,6 +278,7 @@ export class NodeJobs implements Jobs {
       ...contract,
       ...own,
       store,
+      faults: this.#faults,
       paths: store.paths,
       settings,
       concurrency: settings.concurrency,

@@ -345,12 +345,44 @@ describeStores('an outcome in an outage', () => {
     });
   }
 
-  it('does not keep its job from being defined again, and is given up in the end', async () => {
+  it('does not keep its job from being defined again, and is given up when its node stops', async () => {
     const job = await finishCutOff();
     await sim.settle(job.stop());
     await define('b', {});
     await sim.settle(sim.node('b').stop());
     await sim.until(() => dropped() === 1);
+  });
+
+  itInRegistry('is given up after ten minutes', async () => {
+    await finishCutOff();
+    await sim.pass(580_000);
+    assert.equal(dropped(), 0);
+    await sim.pass(40_000);
+    assert.equal(dropped(), 1);
+  });
+
+  it('does not keep its job from being defined again in the next session', async () => {
+    const job = await finishCutOff();
+    for (const name of keepers) sim.kill(name, 'reset');
+    registry.reconnect('b');
+    await sim.pass(15_000);
+    await sim.settle(job.stop());
+    await sim.pass(5000);
+    await assert.doesNotReject(define('b', {}));
+  });
+
+  it('is dropped if it is an error, with one warning for many runs', async () => {
+    await startNodes('a', 'b');
+    await define('b', { concurrency: 2 }, async ({ attempt, condition }) => {
+      await sleep(sim.simulator, 500);
+      if (attempt === 1) throw new Error(`cannot check ${condition.path}`);
+    });
+    await startMany([{ id: 'x' }, { id: 'y' }]);
+    await sim.until(() => runs.length === 2);
+    registry.cutOff('b');
+    await sim.pass(8000);
+    registry.reconnect('b');
+    assert.deepEqual([(await wait('x')).state, (await wait('y')).state, dropped()], ['done', 'done', 1]);
   });
 });
 
