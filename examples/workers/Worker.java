@@ -19,6 +19,9 @@ public class Worker {
     return String.valueOf(Double.parseDouble(number) * 2);
   }
 
+  /** A stopping worker retries an entry no longer than this, because a lease can last hours. */
+  static final long STOP_MS = 30_000;
+
   final String url, source;
   final ExecutorService handlers;
   final ScheduledExecutorService renewals;
@@ -126,19 +129,26 @@ public class Worker {
   /** Retries for the length of a lease, and cancels the task if the worker has lost it. Throws if the node refuses the value. */
   void settle(String taskId, String name, String json) {
     String body = "{\"tasks\": [{\"id\": %s, \"%s\": %s}]}".formatted(taskId, name, json);
-    for (long start = System.nanoTime(); System.nanoTime() - start < leaseMs * 1_000_000; ) {
-      try (InputStream response = post("settle", body, (int) (leaseMs / 3))) {
+    long leaseEnd = nowMs() + leaseMs;
+    for (long deadline = leaseEnd; nowMs() < deadline; ) {
+      if (stopping.getCount() == 0) deadline = Math.min(deadline, nowMs() + STOP_MS);
+      try (InputStream response = post("settle", body, (int) Math.min(10_000, leaseMs / 3))) {
         String answer = new String(response.readAllBytes(), UTF_8);
         if (field(answer, "error", null) != null) System.err.println("settle failed: " + answer);
         String status = field(answer, "status", "");
-        if (status.equals(quote("ok"))) return;
-        if (status.equals(quote("lost"))) break;
+        if (status.equals(quote("lost"))) cancel(taskId);
+        if (status.equals(quote("ok")) || status.equals(quote("lost"))) return;
       } catch (IOException error) {
         System.err.println("settle failed: " + error);
       }
       java.util.concurrent.locks.LockSupport.parkNanos(250_000_000);
     }
-    cancel(taskId);
+    System.err.println("not confirmed: " + name + " " + taskId);
+    if (nowMs() >= leaseEnd) cancel(taskId);
+  }
+
+  static long nowMs() {
+    return System.nanoTime() / 1_000_000;
   }
 
   /** HttpURLConnection has a timeout for each read, which java.net.http.HttpClient lacks. */

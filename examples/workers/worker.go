@@ -52,6 +52,11 @@ func handle(ctx context.Context, task Event, progress func(any)) (any, error) {
 // The node sends a comment every 15 s, so a longer silence means that the connection is dead.
 const silence = 45 * time.Second
 
+// A stopping worker retries an entry no longer than this, because a lease can last hours.
+const stopTime = 30 * time.Second
+
+const settleTimeout = 10 * time.Second
+
 // The same request would be refused again.
 var errRefused = errors.New("refused")
 
@@ -61,6 +66,7 @@ type worker struct {
 	slots   chan struct{}
 	cancels sync.Map
 	running sync.WaitGroup
+	stop    context.Context
 }
 
 func main() {
@@ -73,8 +79,9 @@ func main() {
 	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = source.Concurrency + 1
 	stopping, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer release()
+	w.stop = stopping
 	for stopping.Err() == nil {
-		if err := w.take(stopping); errors.Is(err, errRefused) {
+		if err := w.take(); errors.Is(err, errRefused) {
 			log.Fatal(err)
 		} else if err != io.EOF {
 			log.Println("take failed:", err)
@@ -87,7 +94,7 @@ func main() {
 	w.running.Wait()
 }
 
-func (w *worker) take(stopping context.Context) error {
+func (w *worker) take() error {
 	ctx, disconnect := context.WithCancel(context.Background())
 	defer disconnect()
 	watchdog := time.AfterFunc(silence, disconnect)
@@ -121,7 +128,7 @@ func (w *worker) take(stopping context.Context) error {
 			// The node ends the response. Closing it here could lose a task that is on its way.
 			go func() {
 				select {
-				case <-stopping.Done():
+				case <-w.stop.Done():
 					if !w.settle(event.ID, "stop", true, lease) {
 						disconnect()
 					}
@@ -178,7 +185,11 @@ func (w *worker) start(task Event, lease time.Duration) {
 
 // settle retries for the length of a lease, and says whether the worker held the task.
 func (w *worker) settle(id, field string, value any, lease time.Duration) bool {
-	for deadline := time.Now().Add(lease); time.Now().Before(deadline); time.Sleep(250 * time.Millisecond) {
+	leaseEnd := time.Now().Add(lease)
+	for deadline := leaseEnd; time.Now().Before(deadline); time.Sleep(250 * time.Millisecond) {
+		if w.stop.Err() != nil && time.Until(deadline) > stopTime {
+			deadline = time.Now().Add(stopTime)
+		}
 		status, err := w.settleOnce(map[string]any{"id": id, field: value}, lease/3)
 		if err != nil {
 			log.Println("settle failed:", err)
@@ -190,10 +201,14 @@ func (w *worker) settle(id, field string, value any, lease time.Duration) bool {
 			return status == "ok"
 		}
 	}
-	return false
+	log.Println("not confirmed:", field, id)
+	return field != "stop" && time.Now().Before(leaseEnd)
 }
 
 func (w *worker) settleOnce(entry any, timeout time.Duration) (string, error) {
+	if timeout > settleTimeout {
+		timeout = settleTimeout
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	request, err := json.Marshal(map[string]any{"tasks": []any{entry}})

@@ -13,6 +13,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
+STOP_SECONDS = 30  # A stopping worker retries an entry no longer than this, because a lease can last hours.
 
 
 def handle(task, cancelled, progress):
@@ -119,12 +120,16 @@ class Worker:
             failed = self.send_batch(batch) if batch else []
             if failed:
                 time.sleep(0.1)
+            hurried = self.stopping and self.lease > STOP_SECONDS
             for deadline, text in failed:
+                if hurried:
+                    deadline = min(deadline, time.monotonic() + STOP_SECONDS)
                 if time.monotonic() < deadline:
                     self.outbox.put((deadline, text))
                 else:
-                    print("not settled:", text[:200], file=sys.stderr)
-                    self.cancel(json.loads(text)["id"])
+                    print("not confirmed:", text[:200], file=sys.stderr)
+                    if not hurried:  # Otherwise the lease may still hold.
+                        self.cancel(json.loads(text)["id"])
 
     def send_batch(self, batch):
         """Returns the entries to send again."""

@@ -10,10 +10,14 @@ import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
 import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
+/** A stopping worker repeats an entry no longer than this, because a lease can last hours. */
+const stopMs = 30_000;
 /** The codes of a handler's error that reach the caller of a service. */
 const keptCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
 /** The same entry would be refused again. */
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
+
+type Entry = { readonly id: string } & Readonly<Record<string, unknown>>;
 
 /** One call of `work`. */
 export class ClientWorker {
@@ -98,7 +102,7 @@ export class ClientWorker {
       const progress = (value: unknown): Promise<void> => this.#tell({ id, working: true, progress: value }, abort);
       const result = await this.#handler({ ...task, signal: abort.signal, progress });
       stopRenewing();
-      if (!(await this.#settle({ id, result })) && !abort.signal.aborted) this.#report(lostError());
+      if ((await this.#settle({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
     } catch (thrown) {
       stopRenewing();
       const { code, message, details } = ClusterError.from(thrown, 'handler-failed');
@@ -111,30 +115,34 @@ export class ClientWorker {
     this.#waiting.shift()?.();
   }
 
-  async #tell(entry: object, abort: AbortController): Promise<void> {
+  async #tell(entry: Entry, abort: AbortController): Promise<void> {
     try {
-      if (!(await this.#settle(entry))) abort.abort(lostError());
+      if ((await this.#settle(entry)) !== 'held') abort.abort(lostError());
     } catch (error) {
       this.#report(error);
     }
   }
 
   /** Tries for the length of a lease, and says whether the worker held the task. Rejects if the entry cannot be sent. */
-  async #settle(entry: object): Promise<boolean> {
+  async #settle(entry: Entry): Promise<'held' | 'lost' | 'unknown'> {
+    const { clock } = this.#requests;
     const body = toBody({ tasks: [entry] });
-    const untilMs = this.#requests.clock.now() + this.#leaseMs;
-    for (let failures = 0; this.#requests.clock.now() < untilMs; await this.#pause(failures++)) {
+    const leaseEndMs = clock.now() + this.#leaseMs;
+    for (let failures = 0, untilMs = leaseEndMs; clock.now() < untilMs; await this.#pause(failures++)) {
+      if (this.#isStopping) untilMs = Math.min(untilMs, clock.now() + stopMs);
       try {
         const { tasks } = await this.#requests.ask<{ tasks: [SettledTask] }>('work/settle', body, this.#leaseMs / 3);
         const [{ status, error }] = tasks;
         if (error !== undefined) this.#report(new ClusterError('remote', error));
-        if (status !== 'retry') return status === 'ok';
+        if (status !== 'retry') return status === 'ok' ? 'held' : 'lost';
       } catch (error) {
         if (finalCodes.has(String(readField(error, 'code')))) throw error;
         if (failures === 0) this.#report(error);
       }
     }
-    return false;
+    this.#report(new ClusterError('deadline-exceeded', `the node has not confirmed the update of ${entry.id}`));
+    // Aborting a handler whose lease still holds would fail its attempt.
+    return 'working' in entry && clock.now() < leaseEndMs ? 'held' : 'unknown';
   }
 
   #pause(failures: number): Promise<void> {
