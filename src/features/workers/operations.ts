@@ -22,7 +22,7 @@ export const operations = [
     audit: ['job', 'stream', 'consumer', 'service', 'group'],
     recorded: { isPolled: true },
     events: 'The event `ready`, then `task` and `cancel`, and at last `end` or `failed`',
-    differs: 'needs the right `work`, `consume`, `provide` or `join`; see [Workers](../guide/workers.md)',
+    differs: 'needs the permission `work`, `consume`, `provide` or `join`; see [Workers](../guide/workers.md)',
     answer: (take, request) => request.api(workersRef).take(take, request),
   }),
   defineOperation({

@@ -73,7 +73,7 @@ export function requireWork(take: Take, caller: RightHolder): void {
   // A member takes its events from the others, so it must be allowed to read all of them.
   for (const { text } of topics.flatMap((pattern) => parsePattern(pattern))) {
     if (caller.allows('subscribe', toSampleTopic(text))) continue;
-    throw new ClusterError('unauthorized', `${caller.name} needs the right subscribe for all of ${text}`, {
+    throw new ClusterError('unauthorized', `${caller.name} needs the permission subscribe for all of ${text}`, {
       ran: false,
     });
   }

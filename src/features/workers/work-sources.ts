@@ -194,22 +194,23 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const drop = createDropReport(parts);
   const faults = new FaultLog(host.parts.clock, host.parts.logger);
+  const refusal = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
     const isBroadcast = findTopicFault(topic) !== undefined;
     const topics = isBroadcast ? parsePattern(topic).map(({ text }) => toSampleTopic(text)) : [topic];
     if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
-      const error = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
       // A broadcast can be wider than the topics of the group.
-      if (!isBroadcast) session.close(error);
+      if (!isBroadcast) session.close(refusal);
       // It is not passed on, or it would end one worker after the other.
-      throw error;
+      throw refusal;
     }
     return toResult(await session.offer({ task: { attempt: 1, topic, headers, value } }));
   };
   // It throws for a publisher that waits for the handler.
   const recover = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
-      faults.warn('a worker failed, and its event is lost', id.name, { group: id.name, topic: event.topic, error });
+      const why = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
+      faults.warn(`a worker ${why}, and its event is lost`, id.name, { group: id.name, topic: event.topic, error });
       throw error;
     }
     const isHandled = await (session.isOpen ? Promise.reject(error) : passOn(parts, event)).catch(drop);

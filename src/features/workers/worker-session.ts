@@ -137,8 +137,7 @@ export class WorkerSession {
     else this.#release(task, entryToOutcome(entry));
     if (isCancelled) return { id, status: 'lost' };
     if (entry.working !== true && task.stored !== undefined) {
-      this.#parts.pending.add(id, { user, leaseMs: this.#take.leaseMs, stored: task.stored });
-      return this.#parts.pending.answer(id, user);
+      return this.#parts.pending.add(id, { user, leaseMs: this.#take.leaseMs, stored: task.stored });
     }
     return { id, status: 'ok', ...(await this.#report(task, progress)) };
   }

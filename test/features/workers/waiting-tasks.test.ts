@@ -71,6 +71,16 @@ describe('the tasks that wait for a worker that leaves', function suite() {
     });
   }
 
+  it('do not include a broadcast beyond its permission, which the log names', async () => {
+    await open();
+    site.user = 'narrow';
+    await site.take(group);
+    site.node('a').bus.broadcast('/**', 1);
+    await site.pass(300);
+    assert.match(warnings.join(), /lacks the permission subscribe/);
+    assert.doesNotMatch(warnings.join(), /a worker failed/);
+  });
+
   it('are not passed on after their expiry', async () => {
     await open();
     const worker = await site.take(group);

@@ -43,7 +43,7 @@ describe('workers over HTTP', function suite() {
         assert.equal(await site.tell(x, { progress: 0, result: null }), 'ok');
         assert.match(await site.tell(x, { progress: 'x'.repeat(100_000) }), /progress/);
         assert.equal((await statusOf('x'))?.progress, 0);
-        assert.deepEqual([await site.tell(x, { result: 7, error: null }), await site.tell(x)], ['ok', 'lost']);
+        assert.deepEqual([await site.tell(x, { result: 7, error: null }), await site.tell(x)], ['ok', 'ok']);
         await site.tell(y, { error: '' });
         await site.pass(3000);
         assert.equal(seen(worker), 'x#1 y#1 z#1 y#2');
@@ -108,7 +108,9 @@ describe('workers over HTTP', function suite() {
           site.network.faults.isolate('b');
           assert.equal(await site.tell(task, { result: 7 }, 'b'), 'retry');
           await site.pass(20_000);
+          const askedAtMs = site.simulator.now();
           assert.equal(await site.tell(task, { result: 7 }, 'b'), 'retry');
+          assert.ok(site.simulator.now() - askedAtMs < 1000, 'a repeat does not wait for the store');
           site.registry.reconnect('b');
           site.network.faults.heal();
           await site.pass(20_000);
