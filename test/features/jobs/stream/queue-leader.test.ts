@@ -133,13 +133,27 @@ describe('the stream of a job @slow', function suite() {
       for (const name of ['b', 'c']) sim.network.machine(name).loop.pause(12_000);
     });
     assert.equal(await sim.settle(first), false);
-    // The stream exists now, so these moves wait only for its followers, and all at once.
-    const later = Promise.all(range(3).map(() => leaders.move('work')));
-    assert.deepEqual(await sim.settle(later, 3000), [false, false, false]);
+    // The stream exists now, so this move does not wait for its creation.
+    assert.equal(await sim.settle(leaders.move('work')), false);
     sim.kill('a', 'reset');
     await define({});
     await start(['x']);
     assert.equal((await wait('x')).state, 'done');
+  });
+
+  it('holds up no other job while it waits for its followers', async () => {
+    await startCluster(three);
+    const host = hostOf(sim.node('a'));
+    const { leaders } = await sim.settle(host.use(jobsFeature));
+    const { directory } = await sim.settle(host.use(streamsFeature));
+    const find = directory.find.bind(directory);
+    directory.find = (name) => {
+      const place = find(name);
+      return place !== undefined && name === stream ? { ...place, copies: [] } : place;
+    };
+    assert.equal(await sim.settle(leaders.move('work')), false);
+    const moves = ['work', 'work', 'work', 'other'].map((job) => leaders.move(job));
+    assert.deepEqual(await sim.settle(Promise.all(moves), 4000), [false, false, false, true]);
   });
 
   it('stays small, and has its oldest runs after a power failure of all its nodes', async () => {
