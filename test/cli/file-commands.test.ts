@@ -202,7 +202,7 @@ describe('scalebus schema @slow', () => {
 
   it('has the doc comments as descriptions', () => {
     assert.ok(/"description": "Time that `stop\(\)` gives running calls/.test(text));
-    assert.ok(/"description": "Parts into which/.test(text));
+    assert.ok(/"description": "Number of slots into which/.test(text));
   });
 
   it('takes the files that users of the last release have written', () => {
