@@ -85,10 +85,10 @@ export { cacheCalls, type CacheCallsOptions, type CallCache } from './cluster/rp
 export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/interceptors/fallback-calls.js';
 export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.js';
 export { notExecuted } from './cluster/rpc/not-executed.js';
-export { ClusterError, type ErrorCode, mayHaveRun } from './core/errors.js';
-export type { GivenLogger as Logger, LogFields, LogLevel } from './core/logger.js';
-export { segmentToText, topicSegment } from './core/topic.js';
-export { packageVersion } from './core/version.js';
+export { ClusterError, type ErrorCode, mayHaveRun } from './base/errors.js';
+export type { GivenLogger as Logger, LogFields, LogLevel } from './base/logger.js';
+export { segmentToText, topicSegment } from './base/topic.js';
+export { packageVersion } from './base/version.js';
 export type { GatewayOptions } from './features/devices/api/gateway-options.js';
 export type { GatewayCounters, GatewayStats, RefusedMessage } from './features/devices/gateway/gateway-counters.js';
 export type { RuleStats } from './features/rules/runner-options.js';
@@ -300,7 +300,7 @@ export type {
   RegistryWatchOptions,
   RegistryWriteOptions,
 } from './state/registry/api.js';
-export type { ProcessFacts } from './core/process-facts.js';
+export type { ProcessFacts } from './base/process-facts.js';
 export type {
   ChangeFollower,
   CommitResult,
@@ -419,14 +419,14 @@ export type {
 export type { RegistryOptions } from './state/registry/options.js';
 export { TokenFence } from './state/registry/client/token-fence.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from './cluster/rpc/api.js';
-export type { Unlisten } from './core/listeners.js';
-export type { CancelToken } from './core/cancel.js';
+export type { Unlisten } from './base/listeners.js';
+export type { CancelToken } from './base/cancel.js';
 export type { GuestCallOptions, GuestSendOptions, GuestSubscribeOptions } from './host/commands/guest-node.js';
 export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from './cluster/bus/explain.js';
 export type { BreakerOptions } from './cluster/rpc/machine/breaker.js';
 export type { RetryOptions } from './cluster/rpc/machine/retry-policy.js';
 export type { MethodKind } from './cluster/rpc/api.js';
-export type { NodeId } from './core/ids.js';
+export type { NodeId } from './base/ids.js';
 export type { RuleRunnerOptions } from './features/rules/runner-options.js';
 
 // Names of earlier releases.
@@ -441,9 +441,9 @@ export {
 } from './node/deprecated-names.js';
 
 // For extenders.
-export type { Address } from './core/address.js';
-export type { CancelTimer, Clock, MonotonicMs, WallMs } from './core/clock.js';
-export type { Random } from './core/random.js';
+export type { Address } from './base/address.js';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from './base/clock.js';
+export type { Random } from './base/random.js';
 export type { NodeParts } from './state/placement/feature.js';
 export { ProcessMetrics } from './io/metrics/process-metrics.js';
 export type { Codec } from './io/codec/api.js';
@@ -526,7 +526,7 @@ export type {
   ObjectView,
 } from './features/objects/api.js';
 export { defineRuleStep } from './features/rules/define-rule-step.js';
-export type { Cipher, Secrets } from './core/secrets.js';
+export type { Cipher, Secrets } from './base/secrets.js';
 export type { ConnectionHandlers, DialOptions, PeerCertificate } from './io/transport/connections.js';
 export type {
   CloseReason,

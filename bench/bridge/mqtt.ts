@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { Crew } from '../harness/agents.js';
 import { until } from '../harness/clock.js';
 import type { Round } from '../harness/lines.js';

@@ -1,4 +1,4 @@
-import { after } from '../../src/core/clock.js';
+import { after } from '../../src/base/clock.js';
 import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 

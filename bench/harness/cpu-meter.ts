@@ -1,6 +1,6 @@
 /** The processor time of other processes, to the nanosecond. A turn is too short for the ticks of `readProcess`. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { pause } from './clock.js';
 
 const lookMs = 20;

@@ -1,5 +1,5 @@
 /** Runs a bench: prepares the contenders, runs their rounds in turn, prints and stores the results. */
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { chooseEntries, familyOf, isProgram, itself, joinersOf } from '../contenders.js';
 import type { Entry, Kind, Setup } from '../contender.js';
 import { listNeeded } from '../goals.js';

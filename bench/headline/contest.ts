@@ -1,5 +1,5 @@
 /** One headline case: its systems take turns, and their lines get the ratios within the rounds. */
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { CpuMeter } from '../harness/cpu-meter.js';
 import { describeMachine, figureLine, keepLines, type Line, type Ratio, type Round } from '../harness/lines.js';
 import { readProcess } from '../harness/meter.js';

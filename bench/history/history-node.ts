@@ -1,5 +1,5 @@
 /** The process of the node. */
-import { CancelSource } from '../../src/core/cancel.js';
+import { CancelSource } from '../../src/base/cancel.js';
 import { EmbeddedStore } from '../../src/features/history/embedded/embedded-store.js';
 import { loadHistory } from '../../src/features/history/load-history.js';
 import { hostOf } from '../../src/host/host-of.js';

@@ -1,5 +1,5 @@
 /** One of n nodes dies. Its host is either silent or refuses connections. */
-import { SeededRandom } from '../../src/core/random.js';
+import { SeededRandom } from '../../src/base/random.js';
 import { lifeguard, ours, type Configuration } from './configurations.js';
 import { Lab, type LabNode } from './lab.js';
 import type { Extent } from './extent.js';

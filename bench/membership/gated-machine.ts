@@ -3,7 +3,7 @@
  * loop each block "immediately before sending", while suspicions still expire. Our state machine never waits for a
  * send, so this file replaces its outer loop with one that can block.
  */
-import type { MonotonicMs } from '../../src/core/clock.js';
+import type { MonotonicMs } from '../../src/base/clock.js';
 import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/cluster/membership/machine/swim-engine.js';
 import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.js';
 import type { SwimCounts } from '../../src/cluster/membership/machine/counts.js';

@@ -2,7 +2,7 @@
  * The two faults of the Rapid paper: 1 % of 1,000 nodes repeatedly receive nothing for 20 s, or lose 80 % of what they
  * send.
  */
-import { shuffle, SeededRandom } from '../../src/core/random.js';
+import { shuffle, SeededRandom } from '../../src/base/random.js';
 import { Lab, type LabNode } from './lab.js';
 import type { Extent } from './extent.js';
 import type { Teller } from './tell.js';

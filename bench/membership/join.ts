@@ -1,5 +1,5 @@
 /** Starts n nodes with three seeds within a second, and measures the time until all know each other. */
-import { SeededRandom } from '../../src/core/random.js';
+import { SeededRandom } from '../../src/base/random.js';
 import { addressOf, Lab, type LabNode } from './lab.js';
 import type { Extent } from './extent.js';
 import { messageCostMs } from './message-cost.js';

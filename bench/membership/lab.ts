@@ -3,8 +3,8 @@
  * so 10,000 nodes are possible. Each message takes `costMs` of its receiver's time. A blocked node neither sends nor
  * receives, but its timers run, as in the paper.
  */
-import { toMonotonicMs } from '../../src/core/clock.js';
-import { drawUnit, type Random, SeededRandom } from '../../src/core/random.js';
+import { toMonotonicMs } from '../../src/base/clock.js';
+import { drawUnit, type Random, SeededRandom } from '../../src/base/random.js';
 import { MemberCatalogue, type MemberLife } from '../../src/cluster/membership/machine/catalogue.js';
 import type { SwimEffects, SwimPhase } from '../../src/cluster/membership/machine/swim-effects.js';
 import { MemberTable } from '../../src/cluster/membership/machine/member-table.js';

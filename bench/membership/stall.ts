@@ -1,5 +1,5 @@
 /** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
-import { SeededRandom } from '../../src/core/random.js';
+import { SeededRandom } from '../../src/base/random.js';
 import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
 import { quantile, type Teller } from './tell.js';
 import type { Extent } from './extent.js';

@@ -1,5 +1,5 @@
 /** Blocks the event loops of real nodes and stops their processes. No healthy node may be removed. */
-import { drawUnit, type Random, SeededRandom } from '../../src/core/random.js';
+import { drawUnit, type Random, SeededRandom } from '../../src/base/random.js';
 import { Crew, type CrewReport, stallPlaces } from './crew.js';
 import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';

@@ -5,7 +5,7 @@
 import { createClusterBus, type ClusterBus } from '../../src/cluster/bus/cluster/create-cluster-bus.js';
 import { SharedTables } from '../../src/cluster/table/shared-tables.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import type { LaneCodec } from '../../src/io/codec/api.js';
 import { MemoryLinks } from '../../src/testing/memory-links.js';

@@ -7,7 +7,7 @@ import { Packr } from 'msgpackr';
 import { jsonCodec } from '../../src/io/codec/json-codec.js';
 import { layerCodec } from '../../src/io/codec/layered-codec.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { ByteWriter } from '../../src/core/bytes.js';
+import { ByteWriter } from '../../src/base/bytes.js';
 import type { LaneCodec, LaneDecoder, LaneEncoder } from '../../src/io/codec/api.js';
 import { iotEvent } from '../payload.js';
 import type { MicroCase } from './case.js';

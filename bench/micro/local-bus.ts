@@ -5,8 +5,8 @@
 import { performance } from 'node:perf_hooks';
 import { createLocalBus } from '../../src/cluster/bus/create-local-bus.js';
 import type { EventBus } from '../../src/cluster/bus/event-bus.js';
-import { toMonotonicMs, toWallMs, type Clock } from '../../src/core/clock.js';
-import { SeededRandom } from '../../src/core/random.js';
+import { toMonotonicMs, toWallMs, type Clock } from '../../src/base/clock.js';
+import { SeededRandom } from '../../src/base/random.js';
 
 const clock: Clock = {
   now: () => toMonotonicMs(performance.now()),

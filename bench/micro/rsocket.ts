@@ -4,9 +4,9 @@
  */
 import { fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
-import { emptyBytes } from '../../src/core/bytes.js';
-import { toMonotonicMs } from '../../src/core/clock.js';
-import type { PayloadView } from '../../src/core/payload-view.js';
+import { emptyBytes } from '../../src/base/bytes.js';
+import { toMonotonicMs } from '../../src/base/clock.js';
+import type { PayloadView } from '../../src/base/payload-view.js';
 import type { Link, Stream, StreamRequest, StreamSink } from '../../src/cluster/link/api.js';
 import { TcpConnections } from '../../src/io/transport/tcp-connections.js';
 import type { RsocketEffects } from '../../src/cluster/link/machine/rsocket-effects.js';

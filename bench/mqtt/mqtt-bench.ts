@@ -1,5 +1,5 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
-import { errorText, readField } from '../../src/core/errors.js';
+import { errorText, readField } from '../../src/base/errors.js';
 import { findObstacle, baselineRelease } from '../../test/compatibility/history.js';
 import { entries } from '../contenders.js';
 import { listNeeded } from '../goals.js';

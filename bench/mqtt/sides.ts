@@ -1,6 +1,6 @@
 /** The processes of the contenders of the bench `mqtt`, and their turns. */
 import { join } from 'node:path';
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { baselineRelease } from '../../test/compatibility/history.js';
 import { buildRelease } from '../../test/compatibility/old-release.js';
 import { type Agent, Crew } from '../harness/agents.js';

@@ -1,6 +1,6 @@
 /** What a system of the plant costs, from Linux's /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { pause, until } from '../harness/clock.js';
 import type { Load, Waits } from './fleet.js';
 import type { Sent } from './reports.js';

@@ -1,5 +1,5 @@
 /** `npm run bench -- plant --soak`: three nodes for a long time, with devices that reconnect and one restart. */
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { soakCase } from '../goals.js';
 import { pause } from '../harness/clock.js';
 import { keepLines, type Outcome } from '../harness/lines.js';

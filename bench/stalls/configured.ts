@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { until } from '../harness/clock.js';
 import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';

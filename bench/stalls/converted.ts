@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { send } from './heap.js';
 import { askApi, awaitTopic, type Connect, type MeasuredNode, type Rig, startBroker } from './rig.js';

@@ -5,7 +5,7 @@ import { get } from 'node:http';
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate } from 'mqtt-packet';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { askApi, awaitTopic, key, type MeasuredNode, type Rig, startBroker } from './rig.js';
 import { open, sendAndClose } from './strangers.js';
 

@@ -1,5 +1,5 @@
 /** The process of the node under load. It answers each message of its parent with its longest turn since the last one. */
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { LongestTurn } from '../harness/longest-turn.js';
 import { type Site, type SitePlan, startSite } from './site.js';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { openSocket } from './heap.js';
 import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
 

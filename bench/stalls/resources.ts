@@ -1,6 +1,6 @@
 /** Rules, products and patterns at their limits. */
 import assert from 'node:assert/strict';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
 
 export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { bytesToBase64 } from '../../src/core/base64.js';
-import { readField } from '../../src/core/errors.js';
+import { bytesToBase64 } from '../../src/base/base64.js';
+import { readField } from '../../src/base/errors.js';
 import { type ClusterNode, connectRsocket } from '../../src/index.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { valueBytesMax } from '../../src/io/storage/machine/record-writer.js';

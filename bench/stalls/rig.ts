@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate, parse } from 'coap-packet';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { createNode } from '../../src/index.js';
 import { NodeProcess } from './node-process.js';
 import type { SitePlan } from './site.js';

@@ -1,7 +1,7 @@
 /** Rules of the operator whose keys, outputs and latest values have 10 kB each: their timers, changes and moves to another node. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { until } from '../harness/clock.js';
 import { applyRule, largeParts, readCounter } from './configured.js';

@@ -1,5 +1,5 @@
 /** The node under load, with its console, listeners and broker. */
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../src/index.js';
 import { countParts } from './count-parts.js';
 import { startProgram } from './program.js';

@@ -7,7 +7,7 @@ import { get } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { askApi, awaitTopic, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
 
 /** The same bytes in each run. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { isErrorCode, mayHaveRun } from '../../src/core/errors.js';
+import { isErrorCode, mayHaveRun } from '../../src/base/errors.js';
 import { toCode, toMarkdownTable } from './markdown-table.js';
 
 /** The codes of `ErrorCode`, each with its line in the comment of that type. Throws if a code has no line. */
-export function createErrorTable(source = readFileSync('src/core/errors.ts', 'utf8')): string {
+export function createErrorTable(source = readFileSync('src/base/errors.ts', 'utf8')): string {
   const [, comment = '', union = ''] =
     /\/\*\*((?:(?!\*\/)[^])*)\*\/\nexport type ErrorCode =([^;]+);/.exec(source) ?? [];
   const meanings = new Map(Array.from(comment.matchAll(/^ \* - `(.+?)`: (.+)$/gm), ([, code, text]) => [code, text]));

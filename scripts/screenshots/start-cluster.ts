@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { freePort } from '../../bench/harness/ports.js';
 import { minuteMs } from '../../src/console/fleet/fleet-day.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode, simulateDevices } from '../../src/index.js';
 import { eventually } from '../../test/integration/process-fixture.js';

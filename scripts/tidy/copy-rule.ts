@@ -1,4 +1,4 @@
-/** Finds code that does by hand what `src/core` offers once. It knows only forms that cannot mean anything else. */
+/** Finds code that does by hand what `src/base` offers once. It knows only forms that cannot mean anything else. */
 import ts from 'typescript';
 import { lineOf, type Source, visit } from './source.js';
 
@@ -29,14 +29,14 @@ const copies: readonly Copy[] = [
 
 /** Backoff, sleep, bounded map and heap exist once. */
 export function copyRule({ path, ast }: Source): readonly string[] {
-  if (/^src\/core\/(time|collections)\//.test(path)) return [];
+  if (/^src\/base\/(time|collections)\//.test(path)) return [];
   const wrong: string[] = [];
   visit(ast, (node) => {
     const possible = copies.filter(({ is }) => is(node));
     if (possible.length === 0 || node.end - node.pos > textLengthMax) return;
     const text = node.getText().replaceAll(/\s/g, '');
     const copy = possible.find(({ form }) => form.test(text));
-    if (copy !== undefined) wrong.push(`${path}:${lineOf(ast, node)} core has this already: ${copy.remedy}`);
+    if (copy !== undefined) wrong.push(`${path}:${lineOf(ast, node)} base has this already: ${copy.remedy}`);
   });
   return wrong;
 }

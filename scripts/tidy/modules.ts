@@ -18,7 +18,7 @@ export const featureFolders: readonly string[] = readFeatureFolders();
 
 /** A folder may import only the folders before it. A folder that is not named here may not exist. */
 export const folders: readonly string[] = [
-  'core',
+  'base',
   'config',
   'io',
   'cluster',
@@ -109,7 +109,7 @@ export const loadsModules: RegExp =
 /** Files that may read the real clock and real randomness. */
 export const realTime: readonly RegExp[] = [
   /^src\/(io\/nodejs|clients\/browser)\//,
-  /^src\/(core\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
+  /^src\/(base\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
   /^src\/features\/(devices\/products\/load-protocol|rules\/trial\/trial-clock|operations\/machine-checks)\.ts$/,
   /^src\/testing\/(sim-cli|real-[\w-]+)\.ts$/,
 ];

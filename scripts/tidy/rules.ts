@@ -132,12 +132,12 @@ export const bufferRule: FileRule = (source) => {
   );
 };
 
-/** A state machine runs only code of `core`, of other machines and of an `api.ts`. Through a driver it could wait or read a clock. */
+/** A state machine runs only code of `base`, of other machines and of an `api.ts`. Through a driver it could wait or read a clock. */
 export const machineRule: FileRule = ({ path, uses }) => {
   if (!path.includes('/machine/')) return [];
   return uses.flatMap(({ name, line, typeOnly }) => {
     if (name?.startsWith('.') !== true || typeOnly) return [];
-    const isPure = /^src\/core\/|\/machine\/|\/api\.ts$/.test(importedPath(path, name));
+    const isPure = /^src\/base\/|\/machine\/|\/api\.ts$/.test(importedPath(path, name));
     return isPure ? [] : [`${path}:${line} a state machine imports a driver: ${name}`];
   });
 };
@@ -196,7 +196,7 @@ export const sourceRules: Readonly<Record<string, FileRule>> = {
   'names Buffer only where sockets need it': bufferRule,
   'does not wait in a state machine': asyncRule,
   'imports no driver into a state machine': machineRule,
-  'repeats no mechanism of core': copyRule,
+  'repeats no mechanism of base': copyRule,
   'says what each export is': docRule,
 };
 

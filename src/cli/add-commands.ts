@@ -5,9 +5,9 @@ import { type Field, formOf, type ResolvedShape, type Shape } from '../config/fi
 import { duration, fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
 import { readVariable } from '../config/settings.js';
-import { must } from '../core/assert.js';
-import { ClusterError, errorText, withoutCode } from '../core/errors.js';
-import { toJson } from '../core/plain-json.js';
+import { must } from '../base/assert.js';
+import { ClusterError, errorText, withoutCode } from '../base/errors.js';
+import { toJson } from '../base/plain-json.js';
 import { type Command, type CommandGroup, defineCommand, type Work } from '../host/commands/command.js';
 import { flag, json } from '../host/operations/inputs.js';
 import type { Entry, Operation, PlainCommand } from '../host/operations/operation.js';

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createInterface, type ReadLineOptions } from 'node:readline';
-import type { Clock } from '../core/clock.js';
-import { endsInTime } from '../core/time/waiting.js';
+import type { Clock } from '../base/clock.js';
+import { endsInTime } from '../base/time/waiting.js';
 
 /** Resolves with `undefined` only if no key was pressed in time. An unfinished line, Ctrl-C and the end of the input mean no. */
 export async function askYesOrNo(

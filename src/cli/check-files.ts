@@ -7,7 +7,7 @@ import { findField } from '../config/read.js';
 import { standIn } from '../config/read-leaf.js';
 import { decodeTextFile } from '../config/text-file.js';
 import { parseYaml } from '../config/yaml.js';
-import { ClusterError, errorText, readField, withoutCode } from '../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../base/errors.js';
 import { isModuleName } from '../features/devices/api/document-protocol.js';
 import { loadDeviceProtocol } from '../features/devices/products/load-protocol.js';
 import { readProductFiles } from '../features/devices/products/product-files.js';

@@ -1,11 +1,11 @@
 import { defaultPort } from '../cluster/membership/node-profiles.js';
 import { readVariable } from '../config/settings.js';
-import { addressToText, findAddress } from '../core/address.js';
-import { ClusterError } from '../core/errors.js';
-import { waitMaxMs } from '../core/limits.js';
-import { toJson } from '../core/plain-json.js';
-import { every } from '../core/time/every.js';
-import { sleep } from '../core/time/waiting.js';
+import { addressToText, findAddress } from '../base/address.js';
+import { ClusterError } from '../base/errors.js';
+import { waitMaxMs } from '../base/limits.js';
+import { toJson } from '../base/plain-json.js';
+import { every } from '../base/time/every.js';
+import { sleep } from '../base/time/waiting.js';
 import type { AskOptions, GuestWork, NodeWork, Work } from '../host/commands/command.js';
 import type { GuestNode } from '../host/commands/guest-node.js';
 import type { Terminal } from '../host/commands/terminal.js';

@@ -1,9 +1,9 @@
 import { Command, CommanderError } from 'commander';
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import { findSettings, type Flags, isRepeated } from '../config/settings.js';
 import { configFields, flagFields } from './config-fields.js';
-import { toJson } from '../core/plain-json.js';
-import { packageVersion } from '../core/version.js';
+import { toJson } from '../base/plain-json.js';
+import { packageVersion } from '../base/version.js';
 import { CommandFailure, exitCodeOf, exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { connectGuest } from '../node/guests/connect-guest.js';

@@ -19,7 +19,7 @@ import {
 } from '../config/kinds.js';
 import { findFileName } from '../config/read-leaf.js';
 import { toFileShape } from '../config/settings.js';
-import { textToBytes } from '../core/text.js';
+import { textToBytes } from '../base/text.js';
 import { oidcFields } from '../console/access/oidc-options.js';
 import { consoleFields, originField } from '../console/console-options.js';
 import { mqttBrokerFields } from '../features/broker/options.js';

@@ -5,7 +5,7 @@ import type { Variables } from '../config/field.js';
 import { findField, read } from '../config/read.js';
 import { decodeTextFile } from '../config/text-file.js';
 import { parseYaml, type PlacedFault, type YamlDocument } from '../config/yaml.js';
-import { ClusterError, errorText } from '../core/errors.js';
+import { ClusterError, errorText } from '../base/errors.js';
 import { configFileFields } from './config-fields.js';
 
 /** How a config file is read. */

@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { withoutUndefined } from '../core/option-checks.js';
-import { toJson } from '../core/plain-json.js';
+import { withoutUndefined } from '../base/option-checks.js';
+import { toJson } from '../base/plain-json.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { connectGuest } from '../node/guests/connect-guest.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
@@ -20,7 +20,7 @@ import { nodeServiceName } from '../host/node-version.js';
 import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import { type Flags, readVariable } from '../config/settings.js';
-import { type Address, addressToText, findAddress } from '../core/address.js';
+import { type Address, addressToText, findAddress } from '../base/address.js';
 import { readProcessFacts } from '../io/nodejs/process-facts.js';
 import { openClient } from './login/console-client.js';
 import { findLogin, type Login } from './login/saved-login.js';

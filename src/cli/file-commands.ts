@@ -1,5 +1,5 @@
 import { choice, fields, list, path } from '../config/kinds.js';
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import { defineLocalCommand } from '../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
 import { json } from '../host/operations/inputs.js';

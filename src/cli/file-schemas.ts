@@ -9,7 +9,7 @@ import { profileFields } from '../features/devices/profiles/profile-fields.js';
 import { ruleFields } from '../features/rules/options.js';
 import { configFileFields } from './config-fields.js';
 import { documentKindsOf } from '../host/feature.js';
-import { tenantName } from '../core/tenant-names.js';
+import { tenantName } from '../base/tenant-names.js';
 
 /** The files that are no resources. */
 export const plainFiles = {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../core/errors.js';
-import { checkFunction, checkOptionNames } from '../core/option-checks.js';
+import { ClusterError } from '../base/errors.js';
+import { checkFunction, checkOptionNames } from '../base/option-checks.js';
 import { importModule, moduleError } from '../host/commands/import-module.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import type { NodeExtension } from '../node/node-extension.js';

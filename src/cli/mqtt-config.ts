@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ClusterError } from '../core/errors.js';
-import { withoutUndefined } from '../core/option-checks.js';
+import { ClusterError } from '../base/errors.js';
+import { withoutUndefined } from '../base/option-checks.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { findListenerPlace, listenerForms } from '../features/broker/listener-options.js';
 import type { Resolved } from '../config/field.js';

@@ -3,7 +3,7 @@ import { NodeClock } from '../io/nodejs/node-clock.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
-import { escapeForTerminal } from '../core/log-text.js';
+import { escapeForTerminal } from '../base/log-text.js';
 import { devStopMaxMs, endAfterDev, followDev, isDevChild } from './project/dev-child.js';
 
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */

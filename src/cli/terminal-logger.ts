@@ -1,4 +1,4 @@
-import type { Logger, LogLevel } from '../core/logger.js';
+import type { Logger, LogLevel } from '../base/logger.js';
 import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine } from '../io/nodejs/repeat-limit-logger.js';
 import { type Terminal } from '../host/commands/terminal.js';
 

@@ -1,12 +1,12 @@
 import pc from 'picocolors';
 import type { BusLinkInfo } from '../cluster/bus/link-info.js';
-import { onAbort } from '../core/abort-listener.js';
-import type { MonotonicMs } from '../core/clock.js';
+import { onAbort } from '../base/abort-listener.js';
+import type { MonotonicMs } from '../base/clock.js';
 import type { GuestWork } from '../host/commands/command.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import type { SubscriptionTiming } from '../cluster/bus/api.js';
-import { toJson } from '../core/plain-json.js';
-import { waitFor } from '../core/time/waiting.js';
+import { toJson } from '../base/plain-json.js';
+import { waitFor } from '../base/time/waiting.js';
 
 /** Time between two samples of the live view. */
 const topPeriodMs = 1000;

@@ -1,4 +1,4 @@
-import { describeGiven } from '../core/option-checks.js';
+import { describeGiven } from '../base/option-checks.js';
 import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading, unitNameOf } from './field.js';
 import { durationToText, sizeToText } from './units.js';
 

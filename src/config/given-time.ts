@@ -1,4 +1,4 @@
-import { optionError } from '../core/option-checks.js';
+import { optionError } from '../base/option-checks.js';
 import { type Duration, findDurationMs } from './units.js';
 
 /**

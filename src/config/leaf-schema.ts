@@ -16,7 +16,7 @@ import {
   union,
   unknown,
 } from 'valibot';
-import { findAddress } from '../core/address.js';
+import { findAddress } from '../base/address.js';
 import type { LeafForm, Range } from './field.js';
 
 const schemas = new WeakMap<LeafForm, GenericSchema>();

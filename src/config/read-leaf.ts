@@ -1,5 +1,5 @@
 import { is } from 'valibot';
-import { errorText, withoutCode } from '../core/errors.js';
+import { errorText, withoutCode } from '../base/errors.js';
 import type { Field, LeafForm, Reading, ReadOptions } from './field.js';
 import { schemaOf } from './leaf-schema.js';
 import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';

@@ -1,4 +1,4 @@
-import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import {
   type Field,
   type FieldFault,

@@ -1,5 +1,5 @@
 /** Fields that a flag, a variable or a short key of the config file can set. */
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import { type Field, type Form, formOf, holdsSecret, type Shape, type Variables } from './field.js';
 import { converted } from './kinds.js';
 import { read, splitList } from './read.js';

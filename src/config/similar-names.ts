@@ -1,4 +1,4 @@
-import { readField } from '../core/errors.js';
+import { readField } from '../base/errors.js';
 
 /** The known name that differs only in letter case, `_` and `-`. */
 export function findSpelling(given: string, known: readonly string[]): string | undefined {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 
 /** The order of day, month and year. */
 export type DateOrder = 'dmy' | 'mdy' | 'ymd';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import { findEncoding } from './text-file.js';
 
 type Decoder = InstanceType<typeof TextDecoder>;

@@ -1,5 +1,5 @@
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
-import { countSteps } from '../core/time/slices.js';
+import { countSteps } from '../base/time/slices.js';
 import { FlowLists } from './yaml-flow-lists.js';
 
 /** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */

@@ -9,8 +9,8 @@ import {
   type YAMLError,
   YAMLParseError,
 } from 'yaml';
-import { must } from '../core/assert.js';
-import type { Sliced } from '../core/time/slices.js';
+import { must } from '../base/assert.js';
+import type { Sliced } from '../base/time/slices.js';
 
 type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
 type Item = CST.CollectionItem;

@@ -11,7 +11,7 @@ import {
   YAMLParseError,
   type YAMLSeq,
 } from 'yaml';
-import { countSteps, type Sliced } from '../core/time/slices.js';
+import { countSteps, type Sliced } from '../base/time/slices.js';
 import { byOffset } from './yaml-pieces.js';
 
 /** What one walk through a tree finds, so that no reader needs another one. */

@@ -13,7 +13,7 @@ import {
   YAMLMap,
   YAMLSeq,
 } from 'yaml';
-import { countSteps, type Sliced } from '../core/time/slices.js';
+import { countSteps, type Sliced } from '../base/time/slices.js';
 
 /** The result for a tree with a mistake, or with a key that is an object. The library must convert it, or says what is wrong. */
 export const notPlain: unique symbol = Symbol('not plain');

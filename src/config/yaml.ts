@@ -14,10 +14,10 @@ import {
   type ScalarTag,
   type YAMLError,
 } from 'yaml';
-import { Backlog } from '../core/backlog.js';
-import type { Clock } from '../core/clock.js';
-import { ClusterError, readField } from '../core/errors.js';
-import { finishNow, type Sliced, SliceQueue } from '../core/time/slices.js';
+import { Backlog } from '../base/backlog.js';
+import type { Clock } from '../base/clock.js';
+import { ClusterError, readField } from '../base/errors.js';
+import { finishNow, type Sliced, SliceQueue } from '../base/time/slices.js';
 import type { FieldPath } from './field.js';
 import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
 import { YamlPieces } from './yaml-pieces.js';

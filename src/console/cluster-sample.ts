@@ -1,7 +1,7 @@
-import type { Clock, MonotonicMs } from '../core/clock.js';
-import { errorText, withoutCode } from '../core/errors.js';
-import { withoutUndefined } from '../core/option-checks.js';
-import { endsInTime } from '../core/time/waiting.js';
+import type { Clock, MonotonicMs } from '../base/clock.js';
+import { errorText, withoutCode } from '../base/errors.js';
+import { withoutUndefined } from '../base/option-checks.js';
+import { endsInTime } from '../base/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
 import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.js';
 import { ask } from '../host/operations/ask-nodes.js';

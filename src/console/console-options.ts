@@ -1,4 +1,4 @@
-import { readField } from '../core/errors.js';
+import { readField } from '../base/errors.js';
 import type { Given, Resolved } from '../config/field.js';
 import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.js';
 import { serverTls } from '../io/tls/tls-fields.js';

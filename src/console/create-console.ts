@@ -1,9 +1,9 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../core/address.js';
-import { after } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
-import type { Unlisten } from '../core/listeners.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../base/address.js';
+import { after } from '../base/clock.js';
+import { ClusterError } from '../base/errors.js';
+import type { Unlisten } from '../base/listeners.js';
 import { bindError } from '../io/transport/transport-errors.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { consoleFields, type ConsoleOptions, type ConsoleSettings, hasLogin } from './console-options.js';

@@ -1,6 +1,6 @@
-import type { Clock } from '../core/clock.js';
-import type { ErrorCode } from '../core/errors.js';
-import { toJson } from '../core/plain-json.js';
+import type { Clock } from '../base/clock.js';
+import type { ErrorCode } from '../base/errors.js';
+import { toJson } from '../base/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
 import { finishSoon } from '../io/codec/codec-queue.js';

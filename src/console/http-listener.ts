@@ -1,13 +1,13 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { CancelSource } from '../core/cancel.js';
-import type { Clock } from '../core/clock.js';
-import type { Logger } from '../core/logger.js';
-import { every } from '../core/time/every.js';
+import { CancelSource } from '../base/cancel.js';
+import type { Clock } from '../base/clock.js';
+import type { Logger } from '../base/logger.js';
+import { every } from '../base/time/every.js';
 import type { ConsoleApp, ConsoleParts } from './console-app.js';
 import { refusal } from './error-answer.js';
 import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
-import { emptyBytes } from '../core/bytes.js';
+import { emptyBytes } from '../base/bytes.js';
 import type { ConsolePort } from './access/console-port.js';
 import { findCorsOrigin, originToHeaders } from './access/cors.js';
 import { RequestBody } from './request-body.js';

@@ -1,4 +1,4 @@
-import type { CancelToken } from '../core/cancel.js';
+import type { CancelToken } from '../base/cancel.js';
 import type { Live } from '../host/operations/live.js';
 
 /** An HTTP request whose body was read. */

@@ -1,9 +1,9 @@
-import type { CancelToken } from '../core/cancel.js';
-import type { Clock } from '../core/clock.js';
-import { perClock } from '../core/time/per-clock.js';
-import { errorText } from '../core/errors.js';
-import { toJson } from '../core/plain-json.js';
-import { every } from '../core/time/every.js';
+import type { CancelToken } from '../base/cancel.js';
+import type { Clock } from '../base/clock.js';
+import { perClock } from '../base/time/per-clock.js';
+import { errorText } from '../base/errors.js';
+import { toJson } from '../base/plain-json.js';
+import { every } from '../base/time/every.js';
 import { jsonToMessage, toMessage } from '../host/operations/live.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
 import { type JsonEnds, writeAnswerJson } from '../io/codec/json-writer.js';

@@ -1,6 +1,6 @@
 import { fieldToSchema } from '../config/json-schema.js';
 import { fields } from '../config/kinds.js';
-import { packageVersion } from '../core/version.js';
+import { packageVersion } from '../base/version.js';
 import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
 import { answerSchemas, namedSchemas } from './answer-schemas.js';

@@ -1,8 +1,8 @@
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';
-import { ClusterError } from '../core/errors.js';
-import { waitMaxMs } from '../core/limits.js';
+import { ClusterError } from '../base/errors.js';
+import { waitMaxMs } from '../base/limits.js';
 import { names, optional, required, whole } from '../host/operations/inputs.js';
 import { Live, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';

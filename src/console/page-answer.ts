@@ -1,5 +1,5 @@
-import type { Clock } from '../core/clock.js';
-import { TurnBudget } from '../core/time/turn-budget.js';
+import type { Clock } from '../base/clock.js';
+import { TurnBudget } from '../base/time/turn-budget.js';
 import { refusal } from './error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from './http-message.js';
 

@@ -2,14 +2,14 @@ import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/fi
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
 import { bothCases, suggestName } from '../config/similar-names.js';
-import { isData } from '../core/data.js';
-import { ClusterError, errorText, withoutCode, readField } from '../core/errors.js';
-import { findFaultInSlices, parseExactJsonInSlices } from '../core/sliced-json.js';
-import { bytesToText } from '../core/text.js';
-import { finishNow, type Sliced } from '../core/time/slices.js';
+import { isData } from '../base/data.js';
+import { ClusterError, errorText, withoutCode, readField } from '../base/errors.js';
+import { findFaultInSlices, parseExactJsonInSlices } from '../base/sliced-json.js';
+import { bytesToText } from '../base/text.js';
+import { finishNow, type Sliced } from '../base/time/slices.js';
 import { prepareLongValue } from './clients/long-values.js';
 import type { ConsoleRequest } from './http-message.js';
-import { isJsonTooDense, tooDenseText } from '../core/json-size.js';
+import { isJsonTooDense, tooDenseText } from '../base/json-size.js';
 
 /** Reads what follows the question mark. Empty and unknown parameters do not count. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { ByteWriter, emptyBytes } from '../core/bytes.js';
+import { ByteWriter, emptyBytes } from '../base/bytes.js';
 import { bodyBytesMax } from './http-message.js';
 
 /** The body of one request. It lies in one buffer, however small its pieces are. */

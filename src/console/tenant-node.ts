@@ -1,8 +1,8 @@
 import { toTenantBus } from '../cluster/access/tenant-bus.js';
 import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.js';
-import { ClusterError, withoutCode } from '../core/errors.js';
-import { toJson } from '../core/plain-json.js';
-import { toOwnText } from '../core/tenant-names.js';
+import { ClusterError, withoutCode } from '../base/errors.js';
+import { toJson } from '../base/plain-json.js';
+import { toOwnText } from '../base/tenant-names.js';
 import type { Operation } from '../host/operations/operation.js';
 import { notForTenants, type TenantCall } from '../host/operations/tenant-call.js';
 import type { ConsoleNode } from './console-node.js';

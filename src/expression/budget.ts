@@ -1,8 +1,8 @@
 import { Optional } from '@marcbachmann/cel-js';
-import { createBusyRefusal } from '../core/busy-refusal.js';
-import type { Clock } from '../core/clock.js';
-import { isBytes, isMap, isPlainObject, isSet } from '../core/data.js';
-import { ClusterError } from '../core/errors.js';
+import { createBusyRefusal } from '../base/busy-refusal.js';
+import type { Clock } from '../base/clock.js';
+import { isBytes, isMap, isPlainObject, isSet } from '../base/data.js';
+import { ClusterError } from '../base/errors.js';
 import type { WallClock } from './api.js';
 
 /** A clock without turns belongs to a caller that limits its own time. */

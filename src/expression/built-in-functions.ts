@@ -1,10 +1,10 @@
-import { base64ToBytes } from '../core/base64.js';
-import { isDate, isMap } from '../core/data.js';
-import { textToTime, timeToDate, timeToText } from '../core/date-text.js';
-import { isLongInteger } from '../core/parse-json.js';
-import { bytesToText } from '../core/text.js';
-import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
-import type { Sliced } from '../core/time/slices.js';
+import { base64ToBytes } from '../base/base64.js';
+import { isDate, isMap } from '../base/data.js';
+import { textToTime, timeToDate, timeToText } from '../base/date-text.js';
+import { isLongInteger } from '../base/parse-json.js';
+import { bytesToText } from '../base/text.js';
+import { findEpochMs, findIsoTimeMs } from '../base/time/epoch.js';
+import type { Sliced } from '../base/time/slices.js';
 import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
 import { valueAt } from './value-at.js';
 import { readOffsetMs, timeMethods } from './zone-functions.js';

@@ -3,7 +3,7 @@
  * fail, has no side effects, and its work depends only on the length of the condition.
  */
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
-import { isShortList } from '../core/value-paths.js';
+import { isShortList } from '../base/value-paths.js';
 import type { RuleMessage } from './api.js';
 import { isShort, numberOperators } from './fast-expression.js';
 import { isNode } from './metered-expression.js';

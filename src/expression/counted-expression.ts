@@ -1,8 +1,8 @@
 /** Makes the expressions of the operator pay for their work. The library has no hook for this, so it uses parts that are not in the library's types. */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { assert } from '../core/assert.js';
-import { isPlainObject } from '../core/data.js';
-import { errorText, readField } from '../core/errors.js';
+import { assert } from '../base/assert.js';
+import { isPlainObject } from '../base/data.js';
+import { errorText, readField } from '../base/errors.js';
 import type { RuleFunctions } from './api.js';
 import { isNode, listNodes } from './metered-expression.js';
 import {

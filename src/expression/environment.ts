@@ -1,6 +1,6 @@
 import { Environment } from '@marcbachmann/cel-js';
-import { ClusterError, errorText } from '../core/errors.js';
-import { isThenable } from '../core/thenable.js';
+import { ClusterError, errorText } from '../base/errors.js';
+import { isThenable } from '../base/thenable.js';
 import type { RuleFunctions } from './api.js';
 import { dataFunctions, typedFunctions } from './built-in-functions.js';
 import { toData } from './plain-values.js';

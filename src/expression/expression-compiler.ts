@@ -1,6 +1,6 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import { ClusterError, withoutCode } from '../core/errors.js';
-import type { Sliced } from '../core/time/slices.js';
+import { ClusterError, withoutCode } from '../base/errors.js';
+import type { Sliced } from '../base/time/slices.js';
 import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, TextPlace, WallClock } from './api.js';
 import { type Budget, errorSteps } from './budget.js';
 import { countExpression } from './counted-expression.js';

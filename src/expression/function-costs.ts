@@ -1,4 +1,4 @@
-import { isBytes } from '../core/data.js';
+import { isBytes } from '../base/data.js';
 import { charactersPerStep, errorSteps } from './budget.js';
 import { ownTimeMethods } from './zone-functions.js';
 

@@ -1,5 +1,5 @@
 import type { Environment } from '@marcbachmann/cel-js';
-import { isLongInteger } from '../core/parse-json.js';
+import { isLongInteger } from '../base/parse-json.js';
 import { numberOperators } from './fast-expression.js';
 
 /**

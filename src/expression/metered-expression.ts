@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { assert, must } from '../core/assert.js';
-import { errorText } from '../core/errors.js';
-import { copyText } from '../core/text.js';
+import { assert, must } from '../base/assert.js';
+import { errorText } from '../base/errors.js';
+import { copyText } from '../base/text.js';
 import { type Budget, charactersPerStep, errorSteps } from './budget.js';
 import { functionCosts, measurePattern } from './function-costs.js';
 

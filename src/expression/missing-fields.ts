@@ -1,7 +1,7 @@
 /** Conditions with a third result, *unknown*, for a message that lacks a field which they read. `&&`, `||` and `!` work as in SQL. */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { ClusterError, readField } from '../core/errors.js';
-import { hasFields } from '../core/value-paths.js';
+import { ClusterError, readField } from '../base/errors.js';
+import { hasFields } from '../base/value-paths.js';
 import type { RuleMessage, RuleValue } from './api.js';
 import { firstLine } from './environment.js';
 import { withoutTexts } from './expression-mistakes.js';

@@ -1,5 +1,5 @@
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
-import { errorText } from '../core/errors.js';
+import { errorText } from '../base/errors.js';
 import { ownTimestamp } from './built-in-functions.js';
 import { withLongIntegers } from './long-integers.js';
 import { isNode } from './metered-expression.js';

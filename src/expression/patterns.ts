@@ -1,6 +1,6 @@
 import { RE2JS } from 're2js';
-import { BoundedMap } from '../core/collections/bounded-map.js';
-import { errorText } from '../core/errors.js';
+import { BoundedMap } from '../base/collections/bounded-map.js';
+import { errorText } from '../base/errors.js';
 
 /** A pattern of `matches()`. */
 export interface Pattern {

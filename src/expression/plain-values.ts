@@ -1,6 +1,6 @@
 import { Optional } from '@marcbachmann/cel-js';
-import { isDate, isMap, isPlainObject, isSet } from '../core/data.js';
-import { ClusterError } from '../core/errors.js';
+import { isDate, isMap, isPlainObject, isSet } from '../base/data.js';
+import { ClusterError } from '../base/errors.js';
 
 /** A plain object. */
 export type Fields = Readonly<Record<string, unknown>>;

@@ -1,7 +1,7 @@
 /** Runs a parsed expression for a message: gives it its names, converts its result, and finds the words for its error. */
-import { ClusterError } from '../core/errors.js';
-import type { Sliced } from '../core/time/slices.js';
-import { hasFields } from '../core/value-paths.js';
+import { ClusterError } from '../base/errors.js';
+import type { Sliced } from '../base/time/slices.js';
+import { hasFields } from '../base/value-paths.js';
 import type { RuleMessage, RuleValue, WallClock } from './api.js';
 import { firstLine } from './environment.js';
 import { runtimeHint } from './expression-mistakes.js';

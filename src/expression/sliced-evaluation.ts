@@ -1,7 +1,7 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import type { ClusterError } from '../core/errors.js';
-import { findAccountValueHeapMax } from '../core/limits.js';
-import type { Sliced } from '../core/time/slices.js';
+import type { ClusterError } from '../base/errors.js';
+import { findAccountValueHeapMax } from '../base/limits.js';
+import type { Sliced } from '../base/time/slices.js';
 import { readHeapLimit } from '../io/nodejs/read-heap.js';
 import type { RuleFunctions } from './api.js';
 import { readJsonInSlices } from './built-in-functions.js';

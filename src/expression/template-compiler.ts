@@ -1,5 +1,5 @@
-import { ClusterError } from '../core/errors.js';
-import { findTopicFault, topicSegment } from '../core/topic.js';
+import { ClusterError } from '../base/errors.js';
+import { findTopicFault, topicSegment } from '../base/topic.js';
 import type { PlacedText, ReportFault, RuleMessage, RuleValue } from './api.js';
 import type { ExpressionCompiler } from './expression-compiler.js';
 

@@ -1,4 +1,4 @@
-import { isMap } from '../core/data.js';
+import { isMap } from '../base/data.js';
 
 /** The value at a path such as `ENERGY.Power.0`, or `null` if there is none. A name may have dots of its own. */
 export function valueAt(value: unknown, path: unknown): unknown {

@@ -1,6 +1,6 @@
 /** The steps for the work of an expression of the operator. They follow the usual time. Those of a tenant, in `function-costs.ts`, follow the worst one. */
 import { Optional } from '@marcbachmann/cel-js';
-import { must } from '../core/assert.js';
+import { must } from '../base/assert.js';
 import { functionCosts } from './function-costs.js';
 import { type Fields, isFields } from './plain-values.js';
 import { ownTimeMethods } from './zone-functions.js';

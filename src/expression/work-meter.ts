@@ -1,5 +1,5 @@
-import { ClusterError } from '../core/errors.js';
-import type { Sliced } from '../core/time/slices.js';
+import { ClusterError } from '../base/errors.js';
+import type { Sliced } from '../base/time/slices.js';
 
 /** What an expression of the operator pays its work to. `work-costs.ts` has the prices. */
 export interface StepCounter {

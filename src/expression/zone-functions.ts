@@ -1,7 +1,7 @@
 /** The functions that read a time in a time zone. Those of the library go through the local time of the machine, which has gaps and short days. */
-import { BoundedMap } from '../core/collections/bounded-map.js';
-import { timeToDate } from '../core/date-text.js';
-import { zoneToOffsets } from '../core/time/zone-offsets.js';
+import { BoundedMap } from '../base/collections/bounded-map.js';
+import { timeToDate } from '../base/date-text.js';
+import { zoneToOffsets } from '../base/time/zone-offsets.js';
 
 /** Opening a zone takes long, and its name can come from an event. */
 const openZones = new BoundedMap<string, (timeMs: number) => number>(64);

@@ -1,10 +1,10 @@
-import type { Clock } from '../core/clock.js';
-import type { Logger } from '../core/logger.js';
-import { toOwnText } from '../core/tenant-names.js';
+import type { Clock } from '../base/clock.js';
+import type { Logger } from '../base/logger.js';
+import { toOwnText } from '../base/tenant-names.js';
 import { type AuditEntry, type AuditHost, type AuditKind, AuditStore } from './audit-store.js';
 import { type AuditSubject, subjectPartMax } from './operations/audit-rule.js';
-import { LimitedLog } from '../core/limited-log.js';
-import { Listeners, type Unlisten } from '../core/listeners.js';
+import { LimitedLog } from '../base/limited-log.js';
+import { Listeners, type Unlisten } from '../base/listeners.js';
 
 /** What an entry is made of. A subject that is a list makes one entry for each of its texts. */
 export type AuditChange = Omit<AuditEntry, 'atMs' | 'node' | 'subject'> & {

@@ -1,7 +1,7 @@
-import { after, type CancelTimer } from '../core/clock.js';
-import { readField } from '../core/errors.js';
-import { FaultLog } from '../core/fault-log.js';
-import { bytesToText, textToBytes } from '../core/text.js';
+import { after, type CancelTimer } from '../base/clock.js';
+import { readField } from '../base/errors.js';
+import { FaultLog } from '../base/fault-log.js';
+import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateChange, StateStore } from '../io/storage/state-store.js';
 import type { HostNode } from './host-node.js';
 

@@ -1,6 +1,6 @@
-import { BoundedMap } from '../core/collections/bounded-map.js';
-import { errorText } from '../core/errors.js';
-import type { Unlisten } from '../core/listeners.js';
+import { BoundedMap } from '../base/collections/bounded-map.js';
+import { errorText } from '../base/errors.js';
+import type { Unlisten } from '../base/listeners.js';
 import { perNode } from './host-of.js';
 
 /** A warning: something about stored data, or about the work on it, that an operator must know. */

@@ -1,9 +1,9 @@
-import { base64ToBytes, bytesToBase64 } from '../core/base64.js';
-import { ClusterError } from '../core/errors.js';
-import { Listeners } from '../core/listeners.js';
-import type { Logger } from '../core/logger.js';
-import type { Cipher, Secrets } from '../core/secrets.js';
-import { bytesToText, textToBytes } from '../core/text.js';
+import { base64ToBytes, bytesToBase64 } from '../base/base64.js';
+import { ClusterError } from '../base/errors.js';
+import { Listeners } from '../base/listeners.js';
+import type { Logger } from '../base/logger.js';
+import type { Cipher, Secrets } from '../base/secrets.js';
+import { bytesToText, textToBytes } from '../base/text.js';
 import type { Concerns } from './concerns.js';
 
 /** What the keys need from their node. */

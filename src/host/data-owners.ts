@@ -1,6 +1,6 @@
 /** What the stores of a node know about the resources that own their data. See docs/decisions/0142-grace-period.md. */
-import type { Clock } from '../core/clock.js';
-import { cautiousMs } from '../core/time/cautious-time.js';
+import type { Clock } from '../base/clock.js';
+import { cautiousMs } from '../base/time/cautious-time.js';
 import { perNode } from './host-of.js';
 import type { KeptLimits } from './resource-kind.js';
 

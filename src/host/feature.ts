@@ -1,5 +1,5 @@
-import type { CancelToken } from '../core/cancel.js';
-import type { Unlisten } from '../core/listeners.js';
+import type { CancelToken } from '../base/cancel.js';
+import type { Unlisten } from '../base/listeners.js';
 import type { ClusterParts } from './cluster-parts.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { HostNode } from './host-node.js';

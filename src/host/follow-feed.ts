@@ -1,6 +1,6 @@
 import type { Followers } from '../cluster/bus/followers.js';
-import type { Clock } from '../core/clock.js';
-import { WindowLimit } from '../core/time/rate-limit.js';
+import type { Clock } from '../base/clock.js';
+import { WindowLimit } from '../base/time/rate-limit.js';
 import type { BusApi } from '../cluster/bus/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import { traceTopicHeader } from '../io/metrics/tracing.js';

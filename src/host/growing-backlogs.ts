@@ -1,4 +1,4 @@
-import { findTenant } from '../core/tenant-names.js';
+import { findTenant } from '../base/tenant-names.js';
 import type { HealthFinding } from './concerns.js';
 import type { Lag } from './lag.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 import type { HostNode } from './host-node.js';
 

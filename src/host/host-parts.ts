@@ -1,12 +1,12 @@
-import type { Clock } from '../core/clock.js';
-import type { Unlisten } from '../core/listeners.js';
-import type { Logger } from '../core/logger.js';
-import type { Random } from '../core/random.js';
+import type { Clock } from '../base/clock.js';
+import type { Unlisten } from '../base/listeners.js';
+import type { Logger } from '../base/logger.js';
+import type { Random } from '../base/random.js';
 import type { Access } from '../cluster/access/api.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
 import type { UnreadBytes } from '../io/transport/unread-bytes.js';
-import type { ReleasableView } from '../core/payload-view.js';
+import type { ReleasableView } from '../base/payload-view.js';
 import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeStorage } from '../io/storage/api.js';

@@ -1,4 +1,4 @@
-import { readField } from '../core/errors.js';
+import { readField } from '../base/errors.js';
 import type { HostNode } from './host-node.js';
 import { hostOf } from './host-of.js';
 

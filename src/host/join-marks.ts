@@ -1,5 +1,5 @@
-import { emptyBytes } from '../core/bytes.js';
-import { readField } from '../core/errors.js';
+import { emptyBytes } from '../base/bytes.js';
+import { readField } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 
 /** What a node without the option `copies` remembers of its first join. */

@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../core/clock.js';
-import { onGrid } from '../core/time/grid.js';
+import type { CancelTimer, Clock } from '../base/clock.js';
+import { onGrid } from '../base/time/grid.js';
 import type { Metrics } from '../io/metrics/api.js';
 import { declareGauge } from '../io/metrics/declared-metric.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';

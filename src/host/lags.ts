@@ -1,7 +1,7 @@
-import type { CancelTimer, Clock } from '../core/clock.js';
-import type { Unlisten } from '../core/listeners.js';
-import { onGrid } from '../core/time/grid.js';
-import { endsInTime } from '../core/time/waiting.js';
+import type { CancelTimer, Clock } from '../base/clock.js';
+import type { Unlisten } from '../base/listeners.js';
+import { onGrid } from '../base/time/grid.js';
+import { endsInTime } from '../base/time/waiting.js';
 import { concernsOf, type HealthFinding } from './concerns.js';
 import { backlogsToNotices, GrowingBacklogs, samplePeriodMs } from './growing-backlogs.js';
 import { type Lag, mergeLags } from './lag.js';

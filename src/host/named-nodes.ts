@@ -1,4 +1,4 @@
-import { readField } from '../core/errors.js';
+import { readField } from '../base/errors.js';
 
 /** How many members the options `nodes` or `seeds` of the node with this address name, itself included. */
 export function countNamedNodes(options: unknown, address: string): number {

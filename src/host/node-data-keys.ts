@@ -1,4 +1,4 @@
-import { readField } from '../core/errors.js';
+import { readField } from '../base/errors.js';
 import { concernsOf } from './concerns.js';
 import { DataKeys } from './data-keys.js';
 import type { HostNode } from './host-node.js';

@@ -1,6 +1,6 @@
 import { beginOutsideCalls } from '../cluster/rpc/call-scope.js';
-import { must } from '../core/assert.js';
-import { ClusterError } from '../core/errors.js';
+import { must } from '../base/assert.js';
+import { ClusterError } from '../base/errors.js';
 import type {
   ExtensionPoint,
   Feature,

@@ -1,6 +1,6 @@
-import type { Clock } from '../core/clock.js';
-import type { Unlisten } from '../core/listeners.js';
-import { within } from '../core/time/waiting.js';
+import type { Clock } from '../base/clock.js';
+import type { Unlisten } from '../base/listeners.js';
+import { within } from '../base/time/waiting.js';
 import { perNode } from './host-of.js';
 import type { StopSteps } from './stop-steps.js';
 

@@ -1,9 +1,9 @@
-import { after, type Clock } from '../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../core/errors.js';
-import { Listeners, type Unlisten } from '../core/listeners.js';
-import type { Logger } from '../core/logger.js';
-import { checkInteger, optionError } from '../core/option-checks.js';
-import { isThenable } from '../core/thenable.js';
+import { after, type Clock } from '../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../base/errors.js';
+import { Listeners, type Unlisten } from '../base/listeners.js';
+import type { Logger } from '../base/logger.js';
+import { checkInteger, optionError } from '../base/option-checks.js';
+import { isThenable } from '../base/thenable.js';
 import type { Startup, StartupPart } from './startup.js';
 
 /** See `Startup`. */

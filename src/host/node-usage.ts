@@ -1,6 +1,6 @@
 import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
-import { after } from '../core/clock.js';
-import { LimitedLog } from '../core/limited-log.js';
+import { after } from '../base/clock.js';
+import { LimitedLog } from '../base/limited-log.js';
 import type { StateStore } from '../io/storage/state-store.js';
 import { concernsOf } from './concerns.js';
 import { perNode } from './host-of.js';

@@ -1,6 +1,6 @@
 import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { buildCommit } from '../core/build-commit.js';
-import { packageVersion } from '../core/version.js';
+import { buildCommit } from '../base/build-commit.js';
+import { packageVersion } from '../base/version.js';
 
 /** The build of scalebus that a node runs. */
 export interface NodeVersion {

@@ -1,4 +1,4 @@
-import type { Unlisten } from '../core/listeners.js';
+import type { Unlisten } from '../base/listeners.js';
 import type { Startup } from './startup.js';
 
 /** Whether clients should be sent to a node. `reason` is one line for a person. */

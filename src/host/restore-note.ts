@@ -1,5 +1,5 @@
-import { ClusterError } from '../core/errors.js';
-import { bytesToText, textToBytes } from '../core/text.js';
+import { ClusterError } from '../base/errors.js';
+import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateStore } from '../io/storage/state-store.js';
 
 const table = 'restored-1';

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, type CancelTimer } from '../core/clock.js';
-import { errorText, readField, withoutCode } from '../core/errors.js';
-import { createSerializer } from '../core/time/serializer.js';
+import { after, type CancelTimer } from '../base/clock.js';
+import { errorText, readField, withoutCode } from '../base/errors.js';
+import { createSerializer } from '../base/time/serializer.js';
 import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
 import { lockFolder } from '../io/nodejs/folder-lock.js';

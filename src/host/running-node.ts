@@ -1,5 +1,5 @@
-import { ClusterError } from '../core/errors.js';
-import { optionError } from '../core/option-checks.js';
+import { ClusterError } from '../base/errors.js';
+import { optionError } from '../base/option-checks.js';
 import type { HostNode } from './host-node.js';
 
 /** Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or `stopped`. */

@@ -1,5 +1,5 @@
-import type { Unlisten } from '../core/listeners.js';
-import { onGrid } from '../core/time/grid.js';
+import type { Unlisten } from '../base/listeners.js';
+import { onGrid } from '../base/time/grid.js';
 import { keepUpdated } from '../io/metrics/metric-updates.js';
 import { type CheckedFinding, type Concerns, type HealthCheck, healthChecks, listNames } from './concerns.js';
 import { healthMetrics } from './health-metrics.js';

@@ -1,6 +1,6 @@
 import type { Membership } from '../cluster/membership/api.js';
 import type { SharedTable } from '../cluster/table/api.js';
-import { bytesToText, textToBytes } from '../core/text.js';
+import { bytesToText, textToBytes } from '../base/text.js';
 
 /** Unlike the tags of a node, a row of the table `placement` is known before the node takes part in a role. Earlier releases ignore it. */
 const zoneRow = 'zone';

@@ -1,8 +1,8 @@
-import type { Address } from '../core/address.js';
-import type { Clock } from '../core/clock.js';
-import { BoundedMap } from '../core/collections/bounded-map.js';
-import type { Logger } from '../core/logger.js';
-import { KeyLimit } from '../core/time/rate-limit.js';
+import type { Address } from '../base/address.js';
+import type { Clock } from '../base/clock.js';
+import { BoundedMap } from '../base/collections/bounded-map.js';
+import type { Logger } from '../base/logger.js';
+import { KeyLimit } from '../base/time/rate-limit.js';
 import type { LinkEvent } from '../cluster/link/api.js';
 import { GuestLinks } from '../cluster/link/guest-links.js';
 import { guestNamePrefix } from '../cluster/link/hello-message.js';

@@ -1,9 +1,9 @@
 import { GuestLinks } from '../cluster/link/guest-links.js';
 import { guestNamePrefix } from '../cluster/link/hello-message.js';
 import { resolveLinkOptions } from '../cluster/link/link-options.js';
-import { after } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
-import { waitMaxMs } from '../core/limits.js';
+import { after } from '../base/clock.js';
+import { ClusterError } from '../base/errors.js';
+import { waitMaxMs } from '../base/limits.js';
 import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.js';
 import { askVoters, awaitStatus } from '../state/registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.js';

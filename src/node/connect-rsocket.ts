@@ -13,11 +13,11 @@ import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calli
 import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.js';
 import { foreignJsonCodec } from '../io/codec/json-codec.js';
 import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
-import { findAddress } from '../core/address.js';
-import { ClusterError } from '../core/errors.js';
-import { waitMaxMs } from '../core/limits.js';
-import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../core/option-checks.js';
-import { textToBytes } from '../core/text.js';
+import { findAddress } from '../base/address.js';
+import { ClusterError } from '../base/errors.js';
+import { waitMaxMs } from '../base/limits.js';
+import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../base/option-checks.js';
+import { textToBytes } from '../base/text.js';
 import type { Connection, Connections } from '../io/transport/connections.js';
 import type { Link } from '../cluster/link/api.js';
 import { GuestContext } from '../cluster/rpc/guest-context.js';

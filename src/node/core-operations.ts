@@ -1,6 +1,6 @@
 import type { ServiceHandlers } from '../cluster/rpc/service-types.js';
-import { ClusterError } from '../core/errors.js';
-import { readMachineMs } from '../core/time/cautious-time.js';
+import { ClusterError } from '../base/errors.js';
+import { readMachineMs } from '../base/time/cautious-time.js';
 import { createCommonHandlers, findStarting } from '../features/operations/common-handlers.js';
 import { isNextToStop } from '../features/operations/drain.js';
 import {

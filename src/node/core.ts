@@ -87,10 +87,10 @@ export { cacheCalls, type CacheCallsOptions, type CallCache } from '../cluster/r
 export { fallbackCalls, type FallbackCallsOptions } from '../cluster/rpc/interceptors/fallback-calls.js';
 export { limitCalls, type LimitCallsOptions } from '../cluster/rpc/interceptors/limit-calls.js';
 export { notExecuted } from '../cluster/rpc/not-executed.js';
-export { ClusterError, type ErrorCode, mayHaveRun } from '../core/errors.js';
-export type { GivenLogger as Logger, LogFields, LogLevel } from '../core/logger.js';
-export { segmentToText, topicSegment } from '../core/topic.js';
-export { packageVersion } from '../core/version.js';
+export { ClusterError, type ErrorCode, mayHaveRun } from '../base/errors.js';
+export type { GivenLogger as Logger, LogFields, LogLevel } from '../base/logger.js';
+export { segmentToText, topicSegment } from '../base/topic.js';
+export { packageVersion } from '../base/version.js';
 export type { NodeBusOptions } from '../cluster/bus/options.js';
 export type { NodeState } from '../host/host-node.js';
 export { createLocalBus, type LocalBusOptions } from '../cluster/bus/create-local-bus.js';
@@ -135,24 +135,24 @@ export type {
   MemberStatus,
   PartitionState,
 } from '../cluster/membership/api.js';
-export type { ProcessFacts } from '../core/process-facts.js';
+export type { ProcessFacts } from '../base/process-facts.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from '../cluster/rpc/api.js';
-export type { Unlisten } from '../core/listeners.js';
-export type { CancelToken } from '../core/cancel.js';
+export type { Unlisten } from '../base/listeners.js';
+export type { CancelToken } from '../base/cancel.js';
 export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from '../cluster/bus/explain.js';
 export type { BreakerOptions } from '../cluster/rpc/machine/breaker.js';
 export type { RetryOptions } from '../cluster/rpc/machine/retry-policy.js';
 export type { MethodKind } from '../cluster/rpc/api.js';
-export type { NodeId } from '../core/ids.js';
-export type { Address } from '../core/address.js';
-export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../core/clock.js';
-export type { Random } from '../core/random.js';
+export type { NodeId } from '../base/ids.js';
+export type { Address } from '../base/address.js';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../base/clock.js';
+export type { Random } from '../base/random.js';
 export { ProcessMetrics } from '../io/metrics/process-metrics.js';
 export type { Codec } from '../io/codec/api.js';
 export type { Link, Links } from '../cluster/link/api.js';
 export type { Membership } from '../cluster/membership/api.js';
 export type { Counter, Gauge, Histogram, Metrics } from '../io/metrics/api.js';
-export type { Cipher, Secrets } from '../core/secrets.js';
+export type { Cipher, Secrets } from '../base/secrets.js';
 export type { TelemetryOptions } from './telemetry/telemetry-options.js';
 export type { MetricLabels } from '../io/metrics/api.js';
 export type { Startup, StartupPart } from '../host/startup.js';

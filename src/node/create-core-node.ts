@@ -1,6 +1,6 @@
 import { isRecord } from '../config/faults.js';
 import { read } from '../config/read.js';
-import { ClusterError } from '../core/errors.js';
+import { ClusterError } from '../base/errors.js';
 import { coreTag } from '../host/node-version.js';
 import { secrets } from '../state/secrets/feature.js';
 import { AssembledCore } from './assembled-core.js';

@@ -1,10 +1,10 @@
 import type { BusDrain } from '../cluster/bus/cluster/bus-drain.js';
 import type { CallDrain, OpenStream } from '../cluster/rpc/serving/call-drain.js';
-import { after, type Clock } from '../core/clock.js';
-import { Listeners, type Unlisten } from '../core/listeners.js';
-import type { Logger } from '../core/logger.js';
-import { every } from '../core/time/every.js';
-import { endsInTime, waitUntil } from '../core/time/waiting.js';
+import { after, type Clock } from '../base/clock.js';
+import { Listeners, type Unlisten } from '../base/listeners.js';
+import type { Logger } from '../base/logger.js';
+import { every } from '../base/time/every.js';
+import { endsInTime, waitUntil } from '../base/time/waiting.js';
 import { consumersOf, type RunningConsumers } from '../state/streams/consumers/running-consumers.js';
 import { type RunningParts, withdrawMsMax } from './assemble.js';
 import { findWaiters } from './find-waiters.js';

@@ -1,5 +1,5 @@
 import type { NodeRpc } from '../cluster/rpc/node-rpc.js';
-import type { Unlisten } from '../core/listeners.js';
+import type { Unlisten } from '../base/listeners.js';
 import type { Member, MemberEvent, Membership } from '../cluster/membership/api.js';
 import { hostTagPrefix } from './options/node-tags.js';
 import { guestContract } from './guests/guest-contract.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../core/clock.js';
-import type { Logger } from '../core/logger.js';
+import type { Clock } from '../base/clock.js';
+import type { Logger } from '../base/logger.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import type { Metrics } from '../io/metrics/api.js';
 import { createCoreEnvironment } from './core-environment.js';

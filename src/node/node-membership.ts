@@ -6,9 +6,9 @@ import {
   wanMembership,
 } from '../cluster/membership/membership-options.js';
 import { SwimMembership } from '../cluster/membership/swim-membership.js';
-import type { ClusterError } from '../core/errors.js';
-import type { NodeId } from '../core/ids.js';
-import type { Unlisten } from '../core/listeners.js';
+import type { ClusterError } from '../base/errors.js';
+import type { NodeId } from '../base/ids.js';
+import type { Unlisten } from '../base/listeners.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { Links } from '../cluster/link/api.js';
 import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.js';

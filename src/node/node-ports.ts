@@ -1,5 +1,5 @@
-import type { Address } from '../core/address.js';
-import { ClusterError } from '../core/errors.js';
+import type { Address } from '../base/address.js';
+import { ClusterError } from '../base/errors.js';
 import type { Connection, Connections, ConnectionServer } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
 import { EchoSocket } from '../io/transport/echo-socket.js';

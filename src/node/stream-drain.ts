@@ -1,7 +1,7 @@
 import type { OpenStream } from '../cluster/rpc/serving/call-drain.js';
-import type { Clock } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
-import type { Logger } from '../core/logger.js';
+import type { Clock } from '../base/clock.js';
+import { ClusterError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
 
 /** How long streams may go on in a shutdown: in all, and without an item. */
 interface StreamLimits {

@@ -1,10 +1,10 @@
 import type { LinkPeer } from '../cluster/link/api.js';
 import type { LinkManager } from '../cluster/link/link-manager.js';
-import { type Address, findAddress } from '../core/address.js';
-import { BoundedMap } from '../core/collections/bounded-map.js';
-import type { NodeId } from '../core/ids.js';
-import type { Unlisten } from '../core/listeners.js';
-import { bytesToText, textToBytes } from '../core/text.js';
+import { type Address, findAddress } from '../base/address.js';
+import { BoundedMap } from '../base/collections/bounded-map.js';
+import type { NodeId } from '../base/ids.js';
+import type { Unlisten } from '../base/listeners.js';
+import { bytesToText, textToBytes } from '../base/text.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { folderCapability } from '../host/member-traits.js';
 import { readProcessFacts } from '../io/nodejs/process-facts.js';

@@ -1,5 +1,5 @@
-import { timeToText } from '../core/date-text.js';
-import type { Unlisten } from '../core/listeners.js';
+import { timeToText } from '../base/date-text.js';
+import type { Unlisten } from '../base/listeners.js';
 import { concernsOf, type HealthFinding } from '../host/concerns.js';
 import { expiresSoon } from '../host/expires-soon.js';
 import type { FeatureHost } from '../host/feature.js';

@@ -1,6 +1,6 @@
-import type { CancelToken } from '../core/cancel.js';
-import type { Clock } from '../core/clock.js';
-import { waitUntil } from '../core/time/waiting.js';
+import type { CancelToken } from '../base/cancel.js';
+import type { Clock } from '../base/clock.js';
+import { waitUntil } from '../base/time/waiting.js';
 import { guestContract } from './guests/guest-contract.js';
 import type { RunningParts } from './assemble.js';
 

@@ -1,4 +1,4 @@
-import type { Random } from '../core/random.js';
+import type { Random } from '../base/random.js';
 import { SimCluster } from './sim-cluster.js';
 import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
 

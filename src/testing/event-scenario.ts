@@ -1,5 +1,5 @@
-import { must } from '../core/assert.js';
-import { findRandom, pickRandom, type Random } from '../core/random.js';
+import { must } from '../base/assert.js';
+import { findRandom, pickRandom, type Random } from '../base/random.js';
 import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../cluster/bus/api.js';
 import { BusChecker, GapLog, type MarkedValue } from '../cluster/bus/sim/bus-checker.js';
 import { EventNode, isQuiet, listInterests, LossLog } from '../cluster/bus/sim/event-node.js';

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../core/clock.js';
-import type { Random } from '../core/random.js';
+import { after, type CancelTimer } from '../base/clock.js';
+import type { Random } from '../base/random.js';
 import type { SimCluster } from './sim-cluster.js';
 
 /** Faults of a machine that goes on working, but badly. They last until their repair, also over restarts. */

@@ -1,8 +1,8 @@
-import { assert } from '../core/assert.js';
-import { after, type Clock } from '../core/clock.js';
-import { emptyBytes } from '../core/bytes.js';
-import type { NodeId } from '../core/ids.js';
-import { Listeners, type Unlisten } from '../core/listeners.js';
+import { assert } from '../base/assert.js';
+import { after, type Clock } from '../base/clock.js';
+import { emptyBytes } from '../base/bytes.js';
+import type { NodeId } from '../base/ids.js';
+import { Listeners, type Unlisten } from '../base/listeners.js';
 import type {
   ExchangeRequest,
   Link,

@@ -1,8 +1,8 @@
-import { assert } from '../core/assert.js';
-import type { Clock } from '../core/clock.js';
-import { after, type MonotonicMs } from '../core/clock.js';
-import { payloadBytesMax } from '../core/limits.js';
-import { PayloadView } from '../core/payload-view.js';
+import { assert } from '../base/assert.js';
+import type { Clock } from '../base/clock.js';
+import { after, type MonotonicMs } from '../base/clock.js';
+import { payloadBytesMax } from '../base/limits.js';
+import { PayloadView } from '../base/payload-view.js';
 import type {
   Interaction,
   Link,

@@ -1,9 +1,9 @@
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
 import { shapesCapability } from '../io/codec/msgpack-codec.js';
-import { assert, must } from '../core/assert.js';
-import { after, type Clock } from '../core/clock.js';
-import type { NodeId } from '../core/ids.js';
-import { wireVersion } from '../core/limits.js';
+import { assert, must } from '../base/assert.js';
+import { after, type Clock } from '../base/clock.js';
+import type { NodeId } from '../base/ids.js';
+import { wireVersion } from '../base/limits.js';
 import type { LinkEnd, LinkRole, Links } from '../cluster/link/api.js';
 import { MemoryLinkNode } from './memory-link-node.js';
 import { MemoryLink, type WireRules } from './memory-link.js';

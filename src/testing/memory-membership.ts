@@ -1,7 +1,7 @@
-import { ClusterError } from '../core/errors.js';
-import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../core/limits.js';
-import { Listeners, type Unlisten } from '../core/listeners.js';
-import type { NodeId } from '../core/ids.js';
+import { ClusterError } from '../base/errors.js';
+import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../base/limits.js';
+import { Listeners, type Unlisten } from '../base/listeners.js';
+import type { NodeId } from '../base/ids.js';
 import type { DigestSource, LinkEvidence, Member, MemberEvent, Membership } from '../cluster/membership/api.js';
 
 /** A membership that a test controls, for tests of the modules above it. */

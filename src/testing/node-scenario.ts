@@ -1,5 +1,5 @@
 import { call, defineService, type MethodDefinition, type ServiceContract } from '../cluster/rpc/contract.js';
-import { pickRandom } from '../core/random.js';
+import { pickRandom } from '../base/random.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import type { NodeOptions } from '../node/options/node-options.js';
 import type { SimOutcome, SimScenario } from './sim-scenario.js';

@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
-import { addressToText } from '../core/address.js';
+import { addressToText } from '../base/address.js';
 import { adaptLogger } from '../io/nodejs/choose-logger.js';
-import { ClusterError } from '../core/errors.js';
-import type { WireVersions } from '../core/limits.js';
-import { completeLogger, silentLogger } from '../core/logger.js';
-import type { Random } from '../core/random.js';
+import { ClusterError } from '../base/errors.js';
+import type { WireVersions } from '../base/limits.js';
+import { completeLogger, silentLogger } from '../base/logger.js';
+import type { Random } from '../base/random.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { createNodeIn } from '../node/create-node.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
@@ -17,7 +17,7 @@ import { type NodeOptions, resolveNodeOptions } from '../node/options/node-optio
 import { lan } from '../cluster/membership/node-profiles.js';
 import { NodeLogger } from '../node/telemetry/node-logger.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';
-import type { Secrets } from '../core/secrets.js';
+import type { Secrets } from '../base/secrets.js';
 import { openDataFolder } from '../io/storage/data-folder.js';
 import { simulatedFacts } from '../state/registry/sim/test-client.js';
 import { SimNetwork } from './sim-network.js';

@@ -1,5 +1,5 @@
 import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.js';
-import { drawUnit, type Random } from '../core/random.js';
+import { drawUnit, type Random } from '../base/random.js';
 import type { SimHost } from './simulator-host.js';
 import type { Simulator } from './simulator.js';
 

@@ -1,5 +1,5 @@
 import { MemoryNetwork } from '../io/transport/memory-network.js';
-import type { Clock } from '../core/clock.js';
+import type { Clock } from '../base/clock.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
 import { SimFaults } from './sim-network-faults.js';

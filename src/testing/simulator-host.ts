@@ -1,7 +1,7 @@
 import type { ArrivalKind } from '../io/transport/network-conditions.js';
-import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
-import type { Random } from '../core/random.js';
-import { machineToWallMs } from '../core/time/cautious-time.js';
+import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.js';
+import type { Random } from '../base/random.js';
+import { machineToWallMs } from '../base/time/cautious-time.js';
 import type { Simulator } from './simulator.js';
 
 /** Options of a simulated machine. */

@@ -1,7 +1,7 @@
-import { assert, type InvariantWatch, must, watchInvariants } from '../core/assert.js';
-import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
-import { type Random, SeededRandom } from '../core/random.js';
-import { TimerQueue } from '../core/time/timer-queue.js';
+import { assert, type InvariantWatch, must, watchInvariants } from '../base/assert.js';
+import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.js';
+import { type Random, SeededRandom } from '../base/random.js';
+import { TimerQueue } from '../base/time/timer-queue.js';
 import { afterPromises, afterRealTurn } from './real-turn.js';
 
 /** Options of a simulation. */

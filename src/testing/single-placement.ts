@@ -1,5 +1,5 @@
-import { after, type Clock } from '../core/clock.js';
-import { ClusterError } from '../core/errors.js';
+import { after, type Clock } from '../base/clock.js';
+import { ClusterError } from '../base/errors.js';
 import { keyToSlot } from '../state/placement/machine/key-slot.js';
 import type {
   CallResult,

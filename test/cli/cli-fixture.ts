@@ -1,5 +1,5 @@
 import { stripVTControlCharacters } from 'node:util';
-import { ClusterError } from '../../src/core/errors.js';
+import { ClusterError } from '../../src/base/errors.js';
 import { buildCommands, createProgram } from '../../src/cli/commands.js';
 import type { Terminal } from '../../src/host/commands/terminal.js';
 import type { GuestOptions } from '../../src/node/guests/connect-guest.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createProgram } from '../../src/cli/commands.js';
-import { ClusterError } from '../../src/core/errors.js';
-import { packageVersion } from '../../src/core/version.js';
+import { ClusterError } from '../../src/base/errors.js';
+import { packageVersion } from '../../src/base/version.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 
 const commands = ['node', 'sub', 'tap', 'pub', 'request', 'call', 'members', 'services', 'explain', 'top'];

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Ajv, type ValidateFunction } from 'ajv';
 import { createProgram } from '../../src/cli/commands.js';
 import { parseYaml } from '../../src/config/yaml.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { readYamlFiles } from '../compatibility/read-yaml.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { KeptTerminal } from './cli-fixture.js';

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/node/create-node.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';

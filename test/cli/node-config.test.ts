@@ -10,7 +10,7 @@ import { fields } from '../../src/config/kinds.js';
 import { read } from '../../src/config/read.js';
 import type { Flags } from '../../src/config/settings.js';
 import { consoleFields } from '../../src/console/console-options.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { mqttBrokerFields } from '../../src/features/broker/options.js';
 import { findNodeDefinition } from '../../src/features/history/history-definition.js';
 import { nodeFields } from '../../src/node/options/node-fields.js';

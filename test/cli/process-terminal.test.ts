@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { escapeForTerminal } from '../../src/core/log-text.js';
+import { escapeForTerminal } from '../../src/base/log-text.js';
 
 describe('a line for the terminal', () => {
   it('has no character that commands a terminal or turns text around', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { terminalLogger } from '../../src/cli/terminal-logger.js';
-import { timeToText } from '../../src/core/date-text.js';
+import { timeToText } from '../../src/base/date-text.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 describe('the log of a node on the command line', () => {

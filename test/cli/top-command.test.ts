@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { after } from '../../src/core/clock.js';
+import { after } from '../../src/base/clock.js';
 import { topLines, type TopSample } from '../../src/cli/top-command.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { makeCommandLine } from './cli-fixture.js';

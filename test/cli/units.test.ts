@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError, readField } from '../../src/core/errors.js';
+import { ClusterError, readField } from '../../src/base/errors.js';
 import { makeCommandLine } from './cli-fixture.js';
 
 /** What a command sends: the input of its last call, or the options of that call. */

@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import type { BrowserClient, WebSocketLike } from '../../src/clients/browser/client-types.js';
 import { connect } from '../../src/clients/browser/connect.js';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 
 /** A console that the test plays. The timers of the client run only when the test says so. */
 async function start(): Promise<{

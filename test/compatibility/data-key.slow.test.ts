@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { textToBytes } from '../../src/core/text.js';
+import { textToBytes } from '../../src/base/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';

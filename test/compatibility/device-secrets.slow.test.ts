@@ -1,6 +1,6 @@
 /** Issued and rotated secrets of devices beside a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/core/text.js';
+import { textToBytes } from '../../src/base/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';

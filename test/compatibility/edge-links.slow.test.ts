@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import * as today from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { CutProxy } from '../servers/cut-proxy.js';

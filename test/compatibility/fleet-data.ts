@@ -1,6 +1,6 @@
 /** The stored data that 23bcc59 did not have: desired state, history, files, rollouts and encrypted secrets. */
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/core/text.js';
+import { textToBytes } from '../../src/base/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { hashAll, hashOf, makeBytes } from '../features/files/file-fixture.js';
 import { eventually } from '../integration/process-fixture.js';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.js';

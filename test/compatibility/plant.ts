@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { unknown } from 'valibot';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';

@@ -1,6 +1,6 @@
 /** The stored data that came with 0.2.0: partitions, short history blocks, delayed runs, kept answers, queued messages, audit log and usage. */
 import assert from 'node:assert/strict';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { type KeepingServer, type KeptRequest, startWebServer } from '../features/rules/steps/outside-servers.js';
 import { eventually } from '../integration/process-fixture.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { type ClusterNode, packageVersion } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { releases, releasesWithPartitions, selectBuilds, todayFolder } from './history.js';

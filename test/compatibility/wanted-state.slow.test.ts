@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { hubQuestionsContract } from '../../src/features/edge/edge-contract.js';
 import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { placementOf } from '../../src/state/placement/feature.js';

@@ -5,7 +5,7 @@ import { loadDocumentKinds } from '../../src/cli/file-schemas.js';
 import type { Field, FieldPath } from '../../src/config/field.js';
 import { read } from '../../src/config/read.js';
 import { consoleFields } from '../../src/console/console-options.js';
-import { finishNow } from '../../src/core/time/slices.js';
+import { finishNow } from '../../src/base/time/slices.js';
 import { nodeFields } from '../../src/node/options/node-fields.js';
 import { hideSecrets } from '../../src/state/resources/api/hide-secrets.js';
 import { listSecrets } from './declared-secrets.js';

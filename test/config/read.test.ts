@@ -25,7 +25,7 @@ import { read } from '../../src/config/read.js';
 import { retry } from '../../src/config/retry-field.js';
 import { resolveSecret } from '../../src/config/secret-text.js';
 import { parseYaml } from '../../src/config/yaml.js';
-import { ClusterError, withoutCode } from '../../src/core/errors.js';
+import { ClusterError, withoutCode } from '../../src/base/errors.js';
 
 const sample = fields({
   slots: count({ usual: 256, most: 16_384 }),

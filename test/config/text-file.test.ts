@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../src/core/text.js';
+import { textToBytes } from '../../src/base/text.js';
 import { decodeTextFile } from '../../src/config/text-file.js';
 
 const text = 'name: störung\nto: /störung/{device}\n';

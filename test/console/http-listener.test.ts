@@ -7,8 +7,8 @@ import type { ConsolePort } from '../../src/console/access/console-port.js';
 import type { ConsoleApp } from '../../src/console/console-app.js';
 import { HttpListener } from '../../src/console/http-listener.js';
 import type { LiveAnswer, PlainAnswer } from '../../src/console/http-message.js';
-import { silentLogger } from '../../src/core/logger.js';
-import { Pending } from '../../src/core/pending.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { Pending } from '../../src/base/pending.js';
 import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
 import { Simulator } from '../../src/testing/simulator.js';
 

@@ -3,7 +3,7 @@ import type { Access } from '../../src/cluster/access/api.js';
 import { Caller } from '../../src/node/logins/caller.js';
 import type { ClusterSample } from '../../src/console/cluster-sample.js';
 import { LiveFeed } from '../../src/console/live-feed.js';
-import { CancelSource } from '../../src/core/cancel.js';
+import { CancelSource } from '../../src/base/cancel.js';
 import { createLocalBus } from '../../src/index.js';
 import { Simulator } from '../../src/testing/simulator.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { boolean, duration } from '../../src/config/kinds.js';
 import { prepareJson, readBody, readJson, readQuery } from '../../src/console/read-input.js';
-import { textToBytes } from '../../src/core/text.js';
-import { finishNow } from '../../src/core/time/slices.js';
+import { textToBytes } from '../../src/base/text.js';
+import { finishNow } from '../../src/base/time/slices.js';
 
 const shape = { timeoutMs: duration({ required: true }), dryRun: boolean() };
 

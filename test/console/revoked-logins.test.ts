@@ -4,10 +4,10 @@ import { resolveAccess } from '../../src/cluster/access/options.js';
 import { serveConsole } from '../../src/console/console-service.js';
 import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
 import { openConsole } from '../../src/console/open-console.js';
-import { CancelSource } from '../../src/core/cancel.js';
-import { after } from '../../src/core/clock.js';
-import { readField } from '../../src/core/errors.js';
-import { textToBytes } from '../../src/core/text.js';
+import { CancelSource } from '../../src/base/cancel.js';
+import { after } from '../../src/base/clock.js';
+import { readField } from '../../src/base/errors.js';
+import { textToBytes } from '../../src/base/text.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 

@@ -7,11 +7,11 @@ import { SocketConnection } from '../../src/console/clients/socket-connection.js
 import { SocketFrame } from '../../src/console/clients/socket-frame.js';
 import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
-import { readField } from '../../src/core/errors.js';
-import { silentLogger } from '../../src/core/logger.js';
-import { textToBytes } from '../../src/core/text.js';
-import { finishNow, type Sliced, SliceQueue } from '../../src/core/time/slices.js';
-import { TurnBudget } from '../../src/core/time/turn-budget.js';
+import { readField } from '../../src/base/errors.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { textToBytes } from '../../src/base/text.js';
+import { finishNow, type Sliced, SliceQueue } from '../../src/base/time/slices.js';
+import { TurnBudget } from '../../src/base/time/turn-budget.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { tenantTurnsOf, turnDeliveriesMax } from '../../src/cluster/bus/tenant-turns.js';

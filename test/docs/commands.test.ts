@@ -15,7 +15,7 @@ import type { Flags } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { addCommands, loadCommands } from '../../src/cli/add-commands.js';
 import { buildCommands } from '../../src/cli/commands.js';
-import { errorText, readField } from '../../src/core/errors.js';
+import { errorText, readField } from '../../src/base/errors.js';
 import { simScenarios } from '../../src/testing/sim-scenarios.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks, findDocuments, readNamedBlock } from './snippets.js';

@@ -13,7 +13,7 @@ describe('the generated parts of the reference', function parts() {
   }
 
   it('refuse a code of an error without an explanation, and an explanation without a code', () => {
-    const source = readFileSync('src/core/errors.ts', 'utf8');
+    const source = readFileSync('src/base/errors.ts', 'utf8');
     assert.throws(() => createErrorTable(source.replace(/ \* - `gap`.*\n/, '')), /does not explain gap/);
     assert.throws(() => createErrorTable(source.replace("  | 'gap'\n", '')), /a code that does not exist/);
   });

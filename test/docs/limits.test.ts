@@ -9,7 +9,7 @@ describe('the page of limits', function limits() {
 
   it('gets its numbers from the constants, in the unit of the page', () => {
     const marks = [
-      '<!--core/limits headersBytesMax-->',
+      '<!--base/limits headersBytesMax-->',
       '<!--query-cost periodsMax-->',
       '<!--file-answers downloadsMax-->',
     ];
@@ -18,10 +18,10 @@ describe('the page of limits', function limits() {
   });
 
   it('refuses a mark without a number, without one constant, or with a unit that does not fit', () => {
-    assert.throws(() => fillLimitNumbers('many<!--core/limits headersMax-->'), /no mark behind a number/);
-    assert.throws(() => fillLimitNumbers('1<!--core/limits goneMax-->'), /no constant goneMax/);
+    assert.throws(() => fillLimitNumbers('many<!--base/limits headersMax-->'), /no mark behind a number/);
+    assert.throws(() => fillLimitNumbers('1<!--base/limits goneMax-->'), /no constant goneMax/);
     assert.throws(() => fillLimitNumbers('1<!--tenant-documents lengthMax-->'), /several constants/);
-    assert.throws(() => fillLimitNumbers('1 MiB<!--core/limits headersBytesMax-->'), /no whole number/);
+    assert.throws(() => fillLimitNumbers('1 MiB<!--base/limits headersBytesMax-->'), /no whole number/);
   });
 
   it('has each section in its contents', () => {

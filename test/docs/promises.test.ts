@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { checkEncrypted } from '../../src/cli/login/console-client.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { packageVersion } from '../../src/core/version.js';
+import { packageVersion } from '../../src/base/version.js';
 import { findColumns } from '../../src/features/devices/commands/device-columns.js';
 import { questionNames } from '../../src/features/devices/gateway/json-questions.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';

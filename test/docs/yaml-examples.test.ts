@@ -11,7 +11,7 @@ import { dirname, extname, join, relative } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { checkFile } from '../../src/cli/check-files.js';
 import { loadExtensions } from '../../src/cli/load-extensions.js';
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { readRegistryConfig } from '../../src/state/registry/registry-config.js';
 import { type Block, findAllBlocks, findDocuments } from './snippets.js';
 

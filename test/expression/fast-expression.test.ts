@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { matchesSegments, parsePattern, readCaptures, segmentToText } from '../../src/core/topic.js';
+import { matchesSegments, parsePattern, readCaptures, segmentToText } from '../../src/base/topic.js';
 import { createCaptureReader } from '../../src/features/rules/rule-captures.js';
 import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
 import { Simulator } from '../../src/testing/simulator.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { errorText } from '../../src/core/errors.js';
-import { finishNow } from '../../src/core/time/slices.js';
+import { errorText } from '../../src/base/errors.js';
+import { finishNow } from '../../src/base/time/slices.js';
 import { createEnvironment } from '../../src/expression/environment.js';
 import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
 import { SlicedEvaluation } from '../../src/expression/sliced-evaluation.js';

@@ -2,7 +2,7 @@
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { pickRandom, type Random } from '../../src/core/random.js';
+import { pickRandom, type Random } from '../../src/base/random.js';
 import type { DiskKind, Machine } from './machines.js';
 import type { NodeProcess } from './node-process.js';
 import type { Sickness } from './sickness.js';

@@ -1,5 +1,5 @@
 /** `npm run bench -- faults`: the trials of the fault tests, for their times. It takes the same variables. */
-import { errorText } from '../../src/core/errors.js';
+import { errorText } from '../../src/base/errors.js';
 import { faults } from './faults.js';
 import { findObstacle } from './machines.js';
 import { readPlan } from './plan.js';

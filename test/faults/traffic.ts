@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorText } from '../../src/core/errors.js';
-import { within } from '../../src/core/time/waiting.js';
+import { errorText } from '../../src/base/errors.js';
+import { within } from '../../src/base/time/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { type Held, History, type Outcome } from './history.js';
 import type { NodeProcess } from './node-process.js';

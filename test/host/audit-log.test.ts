@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/core/text.js';
+import { textToBytes } from '../../src/base/text.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { allRights, TenantSite } from '../cluster/access/tenant-site.js';

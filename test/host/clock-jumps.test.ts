@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { TokenList } from '../../src/node/logins/token-list.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { DenyList } from '../../src/features/broker/access/deny-list.js';
 import { SharedDenyList } from '../../src/features/broker/shared-deny-list.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';

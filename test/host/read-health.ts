@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { ClusterError } from '../../src/core/errors.js';
+import { ClusterError } from '../../src/base/errors.js';
 import type { Work } from '../../src/host/commands/command.js';
 import { showReports } from '../../src/state/resources/commands/show-commit.js';
 import { checkHealth } from '../../src/state/resources/operations.js';

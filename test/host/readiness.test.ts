@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after } from '../../src/core/clock.js';
+import { after } from '../../src/base/clock.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
 import { readinessOf } from '../../src/host/readiness.js';

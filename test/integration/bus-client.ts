@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { CancelSource } from '../../src/core/cancel.js';
+import { CancelSource } from '../../src/base/cancel.js';
 import type {
   BusApi,
   BusSubscription,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { mock } from 'node:test';
 import { createProgram } from '../../src/cli/commands.js';
 import { terminalLogger } from '../../src/cli/terminal-logger.js';
-import { timeToText } from '../../src/core/date-text.js';
+import { timeToText } from '../../src/base/date-text.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import { createNode, JsonLogger } from '../../src/index.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';

@@ -3,7 +3,7 @@ import { on } from 'node:events';
 import { connect } from 'node:net';
 import type { MqttClient } from 'mqtt';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { type LogFields, silentLogger } from '../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { loadProducts } from '../../src/index.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';

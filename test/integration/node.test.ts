@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import { SeededRandom } from '../../src/core/random.js';
+import { SeededRandom } from '../../src/base/random.js';
 import { call, createNode, defineService, type ClusterNode, type NodeOptions } from '../../src/index.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { drawLabel, type Program, Programs } from './process-fixture.js';

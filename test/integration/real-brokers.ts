@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import {
   type ClusterNode,
   createMqttBroker,

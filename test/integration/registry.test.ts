@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
-import { SeededRandom } from '../../src/core/random.js';
+import { SeededRandom } from '../../src/base/random.js';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
 import { RegistryLoad } from '../../src/state/registry/sim/registry-load.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';

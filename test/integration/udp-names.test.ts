@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { networkInterfaces } from 'node:os';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import type { DatagramSocket } from '../../src/io/transport/datagrams.js';
 import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.js';

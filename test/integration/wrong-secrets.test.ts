@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import mqtt from 'mqtt';
 import { generate } from 'mqtt-packet';
-import { bytesToText } from '../../src/core/text.js';
+import { bytesToText } from '../../src/base/text.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../src/core/errors.js';
+import { ClusterError } from '../../src/base/errors.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('runtime/assemble', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { PartitionState } from '../../src/cluster/membership/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

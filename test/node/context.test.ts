@@ -5,7 +5,7 @@ import { type Context, context, type ContextManager, propagation, ROOT_CONTEXT }
 import { defer, firstValueFrom, from, of } from 'rxjs';
 import { withoutSystemHeaders } from '../../src/cluster/access/system-names.js';
 import { metaHeader } from '../../src/cluster/rpc/context-meta.js';
-import { sleep } from '../../src/core/time/waiting.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { objectHeadersCapability } from '../../src/host/member-traits.js';
 import {

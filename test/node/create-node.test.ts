@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { after } from '../../src/core/clock.js';
-import { ClusterError } from '../../src/core/errors.js';
+import { after } from '../../src/base/clock.js';
+import { ClusterError } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { MembersEvent } from '../../src/cluster/membership/members-stream.js';

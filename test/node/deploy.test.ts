@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../src/core/time/waiting.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { call, type ClusterNode, defineObject, defineService } from '../../src/index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

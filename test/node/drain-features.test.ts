@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { concatMap, from, lastValueFrom } from 'rxjs';
-import { sleep } from '../../src/core/time/waiting.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { type ClusterNode, startRules } from '../../src/index.js';
 import type { Delivery } from '../../src/state/streams/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

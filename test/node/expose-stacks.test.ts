@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../src/core/errors.js';
+import { ClusterError } from '../../src/base/errors.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 const service = defineService('test.breaking', { version: '1.0.0', methods: { read: call<string, string>() } });

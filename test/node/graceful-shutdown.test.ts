@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../src/core/assert.js';
-import { sleep } from '../../src/core/time/waiting.js';
+import { must } from '../../src/base/assert.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { SimTarget } from '../../src/features/bridges/sim/sim-target.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../src/core/assert.js';
-import { silentLogger } from '../../src/core/logger.js';
+import { must } from '../../src/base/assert.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { findOpening } from '../../src/host/readiness.js';
 import { type SimDisk, soundDisk } from '../../src/io/storage/sim/sim-disk.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../src/core/text.js';
+import { bytesToText, textToBytes } from '../../src/base/text.js';
 import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { NodeStorage } from '../../src/io/storage/api.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../src/core/bytes.js';
-import { silentLogger } from '../../src/core/logger.js';
-import { bytesToText } from '../../src/core/text.js';
+import { emptyBytes } from '../../src/base/bytes.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { bytesToText } from '../../src/base/text.js';
 import type { StreamSink } from '../../src/cluster/link/api.js';
 import { introduce } from '../../src/cluster/link/hello-dialer.js';
 import { encodeHello, splitProof } from '../../src/cluster/link/hello-message.js';

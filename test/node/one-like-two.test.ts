@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { concat, firstValueFrom, from, Observable, range, Subject, throwError, toArray } from 'rxjs';
-import { must } from '../../src/core/assert.js';
-import { after as later } from '../../src/core/clock.js';
-import { readField } from '../../src/core/errors.js';
+import { must } from '../../src/base/assert.js';
+import { after as later } from '../../src/base/clock.js';
+import { readField } from '../../src/base/errors.js';
 import type { ChannelInput } from '../../src/cluster/rpc/service-types.js';
 import {
   call,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../src/core/logger.js';
-import { sleep } from '../../src/core/time/waiting.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { SimFile } from '../../src/io/storage/sim/sim-file.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

@@ -1,6 +1,6 @@
 import { call, defineService, lan, local, type NodeOptions } from '../../src/index.js';
-import { silentLogger } from '../../src/core/logger.js';
-import { sleep } from '../../src/core/time/waiting.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 /** The profiles for which the times are promised. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { every } from '../../src/core/time/every.js';
+import { every } from '../../src/base/time/every.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';

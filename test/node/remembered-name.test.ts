@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';

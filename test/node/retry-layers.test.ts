@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.js';
 import { notExecuted } from '../../src/cluster/rpc/not-executed.js';
-import { must } from '../../src/core/assert.js';
-import { ClusterError, type ErrorCode } from '../../src/core/errors.js';
+import { must } from '../../src/base/assert.js';
+import { ClusterError, type ErrorCode } from '../../src/base/errors.js';
 import { type Arrival, SimTarget } from '../../src/features/bridges/sim/sim-target.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.js';

@@ -1,4 +1,4 @@
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { connectGuestIn, type GuestOptions } from '../../src/node/guests/connect-guest.js';
 import type { GuestNode } from '../../src/host/commands/guest-node.js';
 import { NodeCipher } from '../../src/io/nodejs/node-cipher.js';

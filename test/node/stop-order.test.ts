@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../src/core/logger.js';
-import { sleep } from '../../src/core/time/waiting.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { sleep } from '../../src/base/time/waiting.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { call, type ClusterNode, defineService } from '../../src/index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
-import { readField } from '../../src/core/errors.js';
-import { type LogFields, silentLogger } from '../../src/core/logger.js';
+import { readField } from '../../src/base/errors.js';
+import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import type { BusEvent } from '../../src/cluster/bus/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { packageVersion } from '../../src/core/version.js';
+import { packageVersion } from '../../src/base/version.js';
 import { previousRelease } from '../compatibility/history.js';
 import { needRelease } from '../compatibility/old-release.js';
 import { skipBecause, skipWithout } from '../servers/needs.js';

@@ -46,11 +46,11 @@ describe('the sets of tests', () => {
 
 describe('the tests of a change', () => {
   const tests = new Map([
-    ['test/core/queue.test.ts', ''],
+    ['test/base/queue.test.ts', ''],
     ['test/docs/links.test.ts', ''],
     ['test/features/rules/window.test.ts', ''],
     ['test/features/rules/steps/notify.test.ts', ''],
-    ['test/features/broker/will.test.ts', "import { Queue } from '../../../src/core/collections/queue.js';"],
+    ['test/features/broker/will.test.ts', "import { Queue } from '../../../src/base/collections/queue.js';"],
   ]);
   const [queue, links, window, notify, will] = tests.keys();
 
@@ -60,7 +60,7 @@ describe('the tests of a change', () => {
   });
 
   it('include those of other folders that import the file', () => {
-    assert.deepEqual(findAffected(['src/core/collections/queue.ts'], tests), [queue, will]);
+    assert.deepEqual(findAffected(['src/base/collections/queue.ts'], tests), [queue, will]);
   });
 
   it('are those of all features for a feature without tests', () => {

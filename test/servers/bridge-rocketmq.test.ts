@@ -5,7 +5,7 @@
 import { exec } from 'node:child_process';
 import { promisify } from 'node:util';
 import { SimpleConsumer } from 'rocketmq-client-nodejs';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { assertExactlyOnce, EndRig } from '../features/bridges/ends/end-rig.js';
 import { skipBecause } from './needs.js';
 

@@ -4,7 +4,7 @@ import { Socket } from 'node:net';
 import mysql from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { type ClusterNode, createNode, type RegistryOptions } from '../../src/index.js';
 import { readDatabaseUrl } from '../../src/io/sql/database-url.js';
 import { loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readMetrics } from '../../scripts/monitoring.js';
-import { bytesToText } from '../../src/core/text.js';
+import { bytesToText } from '../../src/base/text.js';
 import { mergeMetricLines, readMetricLines } from '../../src/io/metrics/metrics-page.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';

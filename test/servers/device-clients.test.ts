@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '../../bench/harness/clock.js';
 import { freePort } from '../../bench/harness/ports.js';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { type ClusterNode, createNode, startListener } from '../../src/index.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { rootFolder } from '../integration/process-fixture.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type ClusterNode, createMqttGateway, createNode } from '../../src/index.js';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 

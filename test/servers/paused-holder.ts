@@ -1,7 +1,7 @@
 /** Holds a lock and an ephemeral key, and stops its own process. After SIGCONT it reports what is left. */
 import { filter, firstValueFrom } from 'rxjs';
 import type * as scalebus from 'scalebus';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { repeat } from '../../src/state/registry/client/waiting.js';
 
 const [file = '', builtEntryUrl = ''] = process.argv.slice(2);

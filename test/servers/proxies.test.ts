@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { freePort } from '../../bench/harness/ports.js';
-import { readField } from '../../src/core/errors.js';
+import { readField } from '../../src/base/errors.js';
 import { addReadinessCheck } from '../../src/host/readiness.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode, type MqttBroker } from '../../src/index.js';
 import { readNamedBlock } from '../docs/snippets.js';

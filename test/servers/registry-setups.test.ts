@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { quickJava } from '../../bench/harness/java-flags.js';
 import { freePort } from '../../bench/harness/ports.js';
 import { findMissingStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { silentLogger } from '../../src/core/logger.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import type { RegistryBackend, RegistryContext } from '../../src/state/registry/api/registry-backend.js';
 import { EtcdBackend } from '../../src/state/registry/external/etcd/etcd-backend.js';

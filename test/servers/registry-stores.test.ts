@@ -16,7 +16,7 @@ import {
   type StoreServer,
   type StoreType,
 } from '../../bench/harness/store-servers.js';
-import { must } from '../../src/core/assert.js';
+import { must } from '../../src/base/assert.js';
 import { repeat } from '../../src/state/registry/client/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { resolveRegistry } from '../../src/state/registry/options.js';

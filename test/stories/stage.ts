@@ -1,5 +1,5 @@
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../src/core/errors.js';
+import { ClusterError } from '../../src/base/errors.js';
 import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { type CurrentGroupStrategy, groupStrategies } from '../../src/cluster/bus/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

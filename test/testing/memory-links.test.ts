@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../src/core/text.js';
-import { emptyBytes } from '../../src/core/bytes.js';
+import { bytesToText, textToBytes } from '../../src/base/text.js';
+import { emptyBytes } from '../../src/base/bytes.js';
 import type { IncomingStream, Link, Stream, StreamRequest, StreamSink } from '../../src/cluster/link/api.js';
 import { MemoryLinks, type MemoryNode } from '../../src/testing/memory-links.js';
 import { Simulator } from '../../src/testing/simulator.js';

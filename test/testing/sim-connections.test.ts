@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Random } from '../../src/core/random.js';
+import type { Random } from '../../src/base/random.js';
 import type { Connection, ConnectionEnd } from '../../src/io/transport/connections.js';
 import { SimNetwork } from '../../src/testing/sim-network.js';
 import { Simulator } from '../../src/testing/simulator.js';

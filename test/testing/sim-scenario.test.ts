@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { invariant } from '../../src/core/assert.js';
+import { invariant } from '../../src/base/assert.js';
 import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.js';
 import { Simulator } from '../../src/testing/simulator.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, toMonotonicMs } from '../../src/core/clock.js';
+import { after, toMonotonicMs } from '../../src/base/clock.js';
 import { SimHost, type SimHostOptions } from '../../src/testing/simulator-host.js';
 import { Simulator } from '../../src/testing/simulator.js';
 

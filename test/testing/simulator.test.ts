@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { assert as assertContract, invariant } from '../../src/core/assert.js';
-import { after, toMonotonicMs } from '../../src/core/clock.js';
+import { assert as assertContract, invariant } from '../../src/base/assert.js';
+import { after, toMonotonicMs } from '../../src/base/clock.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('simulator', () => {

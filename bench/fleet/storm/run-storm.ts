@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import { errorText } from '../../../src/core/errors.js';
+import { errorText } from '../../../src/base/errors.js';
 import { pause } from '../../harness/clock.js';
 import { readFilesMax } from '../../plant/costs.js';
 import { measurePhase, type PhaseFigures, type Scene } from './measure-phase.js';

@@ -1,7 +1,7 @@
 /** What the bridges of all formats have in common. */
 import { basename } from 'node:path';
 import { Scalar } from 'yaml';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 
 /** Tells the person who imports what to know or do. */
 export type Note = (text: string) => void;

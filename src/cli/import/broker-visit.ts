@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { Listeners } from '../../core/listeners.js';
-import { waitFor } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { Listeners } from '../../base/listeners.js';
+import { waitFor } from '../../base/time/waiting.js';
 import { ClientConnection } from '../../io/mqtt/client-connection.js';
 import { type ClientLogin, type ClientMessage, serverCodeToText } from '../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket } from '../../io/mqtt/machine/packets.js';

@@ -1,8 +1,8 @@
 import { copierIdStart } from '../../cluster/access/system-names.js';
-import { type Address, addressToText, findAddress } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { type Address, addressToText, findAddress } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Work } from '../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../host/commands/exit-code.js';
 import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { HoconObject, HoconValue } from './hocon.js';
 import type { LeftOut } from './import-format.js';
 

@@ -2,7 +2,7 @@
  * The part of HOCON that NanoMQ reads. The libraries for HOCON forget the line of a value, which the import must name, and follow includes over the
  * network.
  */
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { SourceFile } from './import-format.js';
 
 /** A value with its line. Numbers and flags stay texts, because a password may look like one. */

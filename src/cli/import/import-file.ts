@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import type { Work } from '../../host/commands/command.js';
 import { readFiles } from '../../io/nodejs/watched-files.js';
 import type { ImportFormat, SourceFiles } from './import-format.js';

@@ -1,5 +1,5 @@
-import { addressToText, findAddress } from '../../core/address.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { addressToText, findAddress } from '../../base/address.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';

@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { readLines } from '../../features/broker/access/file-lines.js';
 import type { Imported, ImportFormat } from './import-format.js';
 import { convertBridge } from './mosquitto-bridge.js';

@@ -1,5 +1,5 @@
 import { dirname, join, resolve } from 'node:path';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { readLines } from '../../features/broker/access/file-lines.js';
 import type { LeftOut, SourceFile, SourceFiles } from './import-format.js';
 

@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import { HoconBlock } from './hocon-block.js';

@@ -1,5 +1,5 @@
 import { fields, list } from '../../config/kinds.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
 import { anyText, flag } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';

@@ -3,9 +3,9 @@ import { request as httpsRequest } from 'node:https';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { readVariable } from '../../config/settings.js';
-import { isLoopbackHost } from '../../core/address.js';
-import { ClusterError, errorText, isErrorCode, readField } from '../../core/errors.js';
-import { waitMaxMs } from '../../core/limits.js';
+import { isLoopbackHost } from '../../base/address.js';
+import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.js';
+import { waitMaxMs } from '../../base/limits.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import type { Login } from './saved-login.js';
 

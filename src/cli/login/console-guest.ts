@@ -1,6 +1,6 @@
-import { base64ToBytes } from '../../core/base64.js';
-import { readField } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
+import { base64ToBytes } from '../../base/base64.js';
+import { readField } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
 import type { GuestCallOptions, GuestNode } from '../../host/commands/guest-node.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';

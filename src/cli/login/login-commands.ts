@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { duration, fields, having, list } from '../../config/kinds.js';
 import type { TokenInfo } from '../../node/logins/api-tokens.js';
-import { timeToText } from '../../core/date-text.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+import { timeToText } from '../../base/date-text.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
 import { defineGroup, defineLocalCommand, defineNodeCommand, type Work } from '../../host/commands/command.js';
 import { anyText, flag, json } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';

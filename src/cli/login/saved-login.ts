@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path';
 import type { Variables } from '../../config/field.js';
 import { readVariable } from '../../config/settings.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 
 /** A console, and the token for it. */
 export interface Login {

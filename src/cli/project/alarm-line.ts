@@ -1,5 +1,5 @@
-import { readField } from '../../core/errors.js';
-import { escapeControls } from '../../core/log-text.js';
+import { readField } from '../../base/errors.js';
+import { escapeControls } from '../../base/log-text.js';
 
 /** What `dev` prints for an event below `/alarm`; `undefined` if it is no change of an alarm. */
 export function toAlarmLine(value: unknown): string | undefined {

@@ -1,7 +1,7 @@
-import { ClusterError, errorText } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { after } from '../../core/clock.js';
-import { startGraceMs } from '../../core/time/start-grace.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { after } from '../../base/clock.js';
+import { startGraceMs } from '../../base/time/start-grace.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { connectGuest } from '../../node/guests/connect-guest.js';

@@ -1,6 +1,6 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 
 /** Hidden files, packages, and what editors write beside a file. */
 const ignored = /^[.#]|~$|\.(sw.|tmp|bak)$|___$|^node_modules$|^\d+$|\.test\.\w+$/;

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { isRecord } from '../../config/faults.js';
-import { ClusterError, errorText, readField } from '../../core/errors.js';
+import { ClusterError, errorText, readField } from '../../base/errors.js';
 import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
 import { createNodeFiles } from './node-templates.js';
 import { findNodeFiles, layout } from './project-layout.js';

@@ -1,8 +1,8 @@
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import type { Variables } from '../../config/field.js';
-import { type Address, addressToText, findAddress } from '../../core/address.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { type Address, addressToText, findAddress } from '../../base/address.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import { type NodeConfig, resolveNodeConfig } from '../node-config.js';
 
 /** An address that a node listens on. */

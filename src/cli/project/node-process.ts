@@ -1,10 +1,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { isRecord } from '../../config/faults.js';
-import { must } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import { must } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { devChildVariable, devStopMaxMs } from './dev-child.js';
 import type { NodePlan } from './node-plan.js';

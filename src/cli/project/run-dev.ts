@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { readVariable } from '../../config/settings.js';
-import { onAbort, unlessAborted } from '../../core/abort-listener.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { isFailover } from '../../core/failures.js';
-import { every } from '../../core/time/every.js';
-import { retry, type RetryPlan } from '../../core/time/retry.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { onAbort, unlessAborted } from '../../base/abort-listener.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { isFailover } from '../../base/failures.js';
+import { every } from '../../base/time/every.js';
+import { retry, type RetryPlan } from '../../base/time/retry.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';

@@ -1,5 +1,5 @@
 import type { ContractMethods, MethodDefinition, MethodInput, ServiceContract } from '../../cluster/rpc/contract.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { History } from '../../features/history/api.js';
 

@@ -1,10 +1,10 @@
 import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
-import { base64ToBytes } from '../../core/base64.js';
-import type { CancelToken } from '../../core/cancel.js';
-import { closableGenerator, readUntil } from '../../core/closable-items.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { checkFunction, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import { base64ToBytes } from '../../base/base64.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { closableGenerator, readUntil } from '../../base/closable-items.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { checkFunction, checkOptionNames, optionError } from '../../base/option-checks.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 import type {
   BrowserCallOptions,
   BrowserClient,

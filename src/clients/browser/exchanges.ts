@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
 import type { BrowserCallOptions } from './client-types.js';
 import type { Receiver, SocketLink } from './socket-link.js';
 

@@ -9,7 +9,7 @@ export {
   stream,
 } from '../../cluster/rpc/contract.js';
 export { type DefinedError, defineError, type ErrorDefinition } from '../../cluster/rpc/define-error.js';
-export { ClusterError, type ErrorCode } from '../../core/errors.js';
+export { ClusterError, type ErrorCode } from '../../base/errors.js';
 export type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 export type {
   HistoryAnswer,

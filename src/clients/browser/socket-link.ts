@@ -1,5 +1,5 @@
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
 import type { WebSocketLike } from './client-types.js';
 
 /** A message of the node. */

@@ -1,6 +1,6 @@
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { Duration } from '../../config/units.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { JobInfo, JobOptions, JobStart } from '../../features/jobs/api.js';
 import type { WorkTask } from '../../features/workers/api.js';
 import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/streams/api.js';

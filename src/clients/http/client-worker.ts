@@ -1,9 +1,9 @@
-import { onAbort } from '../../core/abort-listener.js';
-import { ClusterError, readField, withoutCode } from '../../core/errors.js';
-import { checkFunction, checkOptionNames } from '../../core/option-checks.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
-import { every } from '../../core/time/every.js';
-import { sleep } from '../../core/time/waiting.js';
+import { onAbort } from '../../base/abort-listener.js';
+import { ClusterError, readField, withoutCode } from '../../base/errors.js';
+import { checkFunction, checkOptionNames } from '../../base/option-checks.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
+import { every } from '../../base/time/every.js';
+import { sleep } from '../../base/time/waiting.js';
 import { createNodeRandom } from '../../io/nodejs/node-random.js';
 import type { SettledTask, WorkTask } from '../../features/workers/api.js';
 import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';

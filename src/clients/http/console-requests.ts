@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError, errorText, isErrorCode, readField } from '../../core/errors.js';
-import { checkInteger, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.js';
+import { checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
 import type { ClusterClientOptions } from './client-types.js';
 
 /** The node sends a comment every 15 s. */

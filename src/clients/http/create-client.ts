@@ -1,6 +1,6 @@
-import { begun, ClusterError, withoutCode } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { begun, ClusterError, withoutCode } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { utf8Length } from '../../base/text.js';
 import type { JobStart } from '../../features/jobs/api.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { ClusterClient, ClusterClientOptions } from './client-types.js';

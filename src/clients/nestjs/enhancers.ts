@@ -3,7 +3,7 @@ import { HttpException } from '@nestjs/common';
 import { type ApplicationConfig, type DiscoveryService, ExternalContextCreator } from '@nestjs/core';
 import { isObservable } from 'rxjs';
 import { withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import { EnhancerHints } from './enhancer-hints.js';
 
 /** A method of a provider, bound to it. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { defineService, type MethodDefinition, type ServiceContract, stream } from '../../cluster/rpc/contract.js';
-import { topicSegment } from '../../core/topic.js';
+import { topicSegment } from '../../base/topic.js';
 
 /** One answer to a message. An error is an item too, so that the caller gets the value of NestJS's exception filter. */
 export type MessageAnswer = { readonly response: unknown } | { readonly err: unknown };

@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import type { DiscoveryService, HttpAdapterHost } from '@nestjs/core';
 import type { SubscribeOptions } from '../../cluster/bus/api.js';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { type Binding, bindingsOf } from './decorators.js';

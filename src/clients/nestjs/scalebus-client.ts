@@ -1,5 +1,5 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
 

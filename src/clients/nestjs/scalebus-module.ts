@@ -8,7 +8,7 @@ import {
 } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.js';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { createNode } from '../../node/create-node.js';
 import type { NodeOptions } from '../../node/options/node-options.js';

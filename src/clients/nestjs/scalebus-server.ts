@@ -2,7 +2,7 @@ import { type CustomTransportStrategy, type MessageHandler, Server } from '@nest
 import { catchError, defer, lastValueFrom, map, type Observable, of } from 'rxjs';
 import type { CallContext } from '../../cluster/rpc/service-types.js';
 import { withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';

@@ -1,4 +1,4 @@
-import { measurePattern } from '../../core/topic.js';
+import { measurePattern } from '../../base/topic.js';
 import type { FixedAccess, Rights } from './api.js';
 
 /** An account with everything that it may do. */

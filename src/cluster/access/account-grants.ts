@@ -9,7 +9,7 @@ import {
   takesSegment,
   topicSegment,
   topicToSegments,
-} from '../../core/topic.js';
+} from '../../base/topic.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { consoleRights, type ListedRight, type Rights } from './api.js';
 import { always, deviceGrants, type Grants } from './grants.js';

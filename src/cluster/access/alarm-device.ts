@@ -1,5 +1,5 @@
-import { readField } from '../../core/errors.js';
-import { findOwnName, findTenant, toClusterName } from '../../core/tenant-names.js';
+import { readField } from '../../base/errors.js';
+import { findOwnName, findTenant, toClusterName } from '../../base/tenant-names.js';
 
 /** The fields of an alarm that say whose it is. */
 export interface AlarmNames {

@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../core/listeners.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { DeviceLabels } from './device-labels.js';
 import type { Principal } from './principal.js';
 import type { Revocations, RevokedSignal } from './revocations.js';

@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Labels } from './scope.js';
 
 /** The labels that rights depend on, by `product/id`. They change without a revocation, so code that keeps a decision MUST listen. */

@@ -1,15 +1,15 @@
-import { base64ToBytes } from '../../core/base64.js';
-import type { Clock } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { hashBytes, hashText } from '../../core/hash.js';
-import { remoteToHost, remoteToSource } from '../../core/ip-range.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
-import { bytesToText } from '../../core/text.js';
-import { KeyLimit, RateLimit, WindowLimit } from '../../core/time/rate-limit.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import { base64ToBytes } from '../../base/base64.js';
+import type { Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { hashBytes, hashText } from '../../base/hash.js';
+import { remoteToHost, remoteToSource } from '../../base/ip-range.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
+import { bytesToText } from '../../base/text.js';
+import { KeyLimit, RateLimit, WindowLimit } from '../../base/time/rate-limit.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { accessMetrics } from './access-metrics.js';
 

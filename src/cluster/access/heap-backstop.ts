@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
 import { fullShare, type HeapReading, lastShare } from './heap-guard.js';
 import type { Payer } from './machine/quotas.js';
 

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
 
 /** While the items that a reader has not done take this much, a source in this node is not read. A link stops at the same size. */
 const pendingBytesMax = 1_048_576;

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
 import { allShare, ownerShare, smallBytes } from './open-requests.js';
 
 /** What a running handler costs besides its input. */

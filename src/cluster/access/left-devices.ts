@@ -1,4 +1,4 @@
-import { hashText } from '../../core/hash.js';
+import { hashText } from '../../base/hash.js';
 
 /** The directory forgets a device without an entry after this time offline, and so the record of a removed one. */
 export const forgetMs: number = 7 * 86_400_000;

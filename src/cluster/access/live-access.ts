@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { hasAllRights, isListed, rightsToGrants } from './account-grants.js';
 import type { Access, FixedAccess, ListedRight, Rights } from './api.js';
 import { DeviceLabels } from './device-labels.js';
@@ -8,7 +8,7 @@ import { type LateChange, type Revocation, Revocations, type RevokedSignal } fro
 import { createDeviceSet, type Labels, type Scope } from './scope.js';
 import type { Tenant } from './tenant.js';
 import { ClusterTopics } from './topic-owners.js';
-import { findTenant, readLoginName, toClusterName } from '../../core/tenant-names.js';
+import { findTenant, readLoginName, toClusterName } from '../../base/tenant-names.js';
 
 const mayHaveHistory = (): boolean => true;
 

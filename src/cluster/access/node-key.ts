@@ -1,6 +1,6 @@
 import { converted, bytes, either, secret } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../base/text.js';
 
 /** SHA-256, for a key that is a text. */
 export interface KeySources {

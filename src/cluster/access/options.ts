@@ -1,9 +1,9 @@
 import type { Given } from '../../config/field.js';
 import { boolean, converted, either, fields, having, list, map, secret, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { ClusterError } from '../../core/errors.js';
-import { isNodeName } from '../../core/ids.js';
-import { optionError } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { isNodeName } from '../../base/ids.js';
+import { optionError } from '../../base/option-checks.js';
 import { AccountAccess, type KnownAccount } from './account-access.js';
 import { adminAreas, type FixedAccess, programRights, type Rights } from './api.js';
 import { keyField, type KeySources, resolveKey } from './node-key.js';

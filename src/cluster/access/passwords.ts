@@ -1,9 +1,9 @@
-import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Scrypt, ScryptCost, Secrets } from '../../core/secrets.js';
-import { textToBytes } from '../../core/text.js';
-import { createFairSerializer } from '../../core/time/serializer.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Scrypt, ScryptCost, Secrets } from '../../base/secrets.js';
+import { textToBytes } from '../../base/text.js';
+import { createFairSerializer } from '../../base/time/serializer.js';
 
 /** One hash takes 32 MiB and about a tenth of a second. */
 const cost: ScryptCost = { ln: 15, r: 8, p: 1 };

@@ -1,6 +1,6 @@
 /** What patterns from outside cost once their alternatives are expanded, as a subscription of the bus needs them. */
-import { ClusterError } from '../../core/errors.js';
-import { measurePattern } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { measurePattern } from '../../base/topic.js';
 
 /** The expanded patterns of one request, one browser, or one document of a tenant. A node subscribes to them in one turn. */
 export const patternsMax = 1000;

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { parsePattern } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { parsePattern } from '../../base/topic.js';
 import { isTelemetryTopic } from '../bus/followers.js';
 import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
 import { neverRevoked, type RevokedSignal } from './revocations.js';
@@ -23,7 +23,7 @@ import {
 } from './system-names.js';
 import type { Payer, Quotas } from './machine/quotas.js';
 import { toTenantPayer } from './tenant.js';
-import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../core/tenant-names.js';
+import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../base/tenant-names.js';
 
 /** The quotas of a principal, and the rates that a login can give in place of those of its listener. */
 interface OwnQuotas extends Quotas {

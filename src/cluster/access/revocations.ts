@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Action, Subjects } from './grants.js';
 
 /** Why the principals of a name have ended. */

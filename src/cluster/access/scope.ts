@@ -1,9 +1,9 @@
-import { readField } from '../../core/errors.js';
-import { segmentToText } from '../../core/topic.js';
+import { readField } from '../../base/errors.js';
+import { segmentToText } from '../../base/topic.js';
 import { type AlarmNames, alarmToDevice } from './alarm-device.js';
 import { deviceLevels } from './device-topics.js';
 import type { Subjects } from './grants.js';
-import { findOwnName, findTenant, toOwnName } from '../../core/tenant-names.js';
+import { findOwnName, findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { Tenant } from './tenant.js';
 import type { ClusterTopics } from './topic-owners.js';
 

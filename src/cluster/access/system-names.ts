@@ -1,10 +1,10 @@
-import { ClusterError } from '../../core/errors.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { normalizeTopic } from '../../base/topic.js';
 import type { BusEvent } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 import type { Payer } from './machine/quotas.js';
 import type { Scope } from './scope.js';
-import { toOwnName } from '../../core/tenant-names.js';
+import { toOwnName } from '../../base/tenant-names.js';
 
 /** Says whether only nodes may write on a topic of the bus. */
 export function isSystemTopic(topic: string): boolean {

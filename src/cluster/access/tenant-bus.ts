@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { busRootOf } from '../../core/tenant-names.js';
-import { measurePattern, normalizeTopic } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { busRootOf } from '../../base/tenant-names.js';
+import { measurePattern, normalizeTopic } from '../../base/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 import { isReportTopic, refuseReport } from './system-names.js';

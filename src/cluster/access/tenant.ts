@@ -2,7 +2,7 @@ import type { Resolved } from '../../config/field.js';
 import { boolean, count, fields, list, size, text } from '../../config/kinds.js';
 import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
 import { quotaFields } from './quota-fields.js';
-import { toClusterName } from '../../core/tenant-names.js';
+import { toClusterName } from '../../base/tenant-names.js';
 
 /** The usual `ruleBytesMax`. */
 export const usualRuleBytes = 64 * 1024 * 1024;

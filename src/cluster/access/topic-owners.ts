@@ -1,4 +1,4 @@
-import { Listeners } from '../../core/listeners.js';
+import { Listeners } from '../../base/listeners.js';
 import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { jsonTopicOwners } from './device-topics.js';
 

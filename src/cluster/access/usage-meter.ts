@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 
 /** What the clients of a tenant have done. The figures of several nodes or times add up. */
 export interface Traffic {

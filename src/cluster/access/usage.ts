@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { RateLimit } from '../../core/time/rate-limit.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { RateLimit } from '../../base/time/rate-limit.js';
 import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
 import {
   findHeapShares,

@@ -1,6 +1,6 @@
-import { AbortListener } from '../../core/abort-listener.js';
-import type { CancelToken } from '../../core/cancel.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { AbortListener } from '../../base/abort-listener.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Unlisten } from '../../base/listeners.js';
 
 /** An AbortSignal as a `CancelToken`. However many requests share the signal, it gets one event listener. */
 export class AbortToken implements CancelToken {

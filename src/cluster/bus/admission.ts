@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { CurrentGroupStrategy, OnlyValues, SubscribeOptions } from './api.js';
 import { LocalGroups } from './local-groups.js';
 import { assertAllowed, type BusHooks } from './hooks.js';

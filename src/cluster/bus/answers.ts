@@ -1,4 +1,4 @@
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 
 /** A request as it goes to one node. */
 export interface BusRequest {

@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { Tracing } from '../../io/metrics/tracing.js';
 
 /** The event bus as gateways, rules and guests see it. The public `EventBus` adds the RxJS forms. */

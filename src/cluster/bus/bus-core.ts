@@ -1,14 +1,14 @@
 import type { Observable } from 'rxjs';
 import { filter as filterItems } from 'rxjs/internal/operators/filter';
-import { must } from '../../core/assert.js';
-import { thrownToFields } from '../../core/handler-bugs.js';
-import { ClusterError } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
-import { isThenable } from '../../core/thenable.js';
-import { TimerWheel } from '../../core/time/timer-wheel.js';
-import { drawUnit } from '../../core/random.js';
+import { must } from '../../base/assert.js';
+import { thrownToFields } from '../../base/handler-bugs.js';
+import { ClusterError } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { checkFunction, checkNumber, checkOptionNames } from '../../base/option-checks.js';
+import { isThenable } from '../../base/thenable.js';
+import { TimerWheel } from '../../base/time/timer-wheel.js';
+import { drawUnit } from '../../base/random.js';
 import type {
   BusEvent,
   BusFault,

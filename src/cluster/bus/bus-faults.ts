@@ -1,6 +1,6 @@
 import type { EventBus } from './event-bus.js';
-import type { Logger } from '../../core/logger.js';
-import { thrownToFields } from '../../core/handler-bugs.js';
+import type { Logger } from '../../base/logger.js';
+import { thrownToFields } from '../../base/handler-bugs.js';
 import type { BusFaultKind } from './api.js';
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { busMetrics } from './bus-metrics.js';

@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import { closableGenerator } from '../../core/closable-items.js';
-import type { ErrorOrigin } from '../../core/error-body.js';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Random } from '../../core/random.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import { closableGenerator } from '../../base/closable-items.js';
+import type { ErrorOrigin } from '../../base/error-body.js';
+import { ClusterError } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Random } from '../../base/random.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie } from './machine/topic-trie.js';

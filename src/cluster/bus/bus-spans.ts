@@ -1,4 +1,4 @@
-import { matchesSegments, topicToSegments } from '../../core/topic.js';
+import { matchesSegments, topicToSegments } from '../../base/topic.js';
 import type { BusEvent, PublishOptions } from './api.js';
 import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
 import { checkEventOptions } from './event-options.js';

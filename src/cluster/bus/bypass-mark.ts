@@ -1,4 +1,4 @@
-import { hashText } from '../../core/hash.js';
+import { hashText } from '../../base/hash.js';
 
 /**
  * The header that names the subscriptions which get an event in another way. It exists only between two nodes, and programs cannot set it.

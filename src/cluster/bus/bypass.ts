@@ -7,7 +7,7 @@ import type {
   PublishOptions,
   Receipt,
 } from './api.js';
-import { headersBytesMax, headersMax } from '../../core/limits.js';
+import { headersBytesMax, headersMax } from '../../base/limits.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { Draft } from './hooks.js';

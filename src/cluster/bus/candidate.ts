@@ -1,4 +1,4 @@
-import { groupsWonMax } from '../../core/limits.js';
+import { groupsWonMax } from '../../base/limits.js';
 import type { Candidate } from './machine/group.js';
 import type { RouteLane, RouteMember } from './outlet.js';
 

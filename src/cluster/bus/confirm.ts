@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
-import type { TimerWheel, WheelEntry } from '../../core/time/timer-wheel.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
 import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
 import { Barrier } from './barrier.js';
 import type { ChooseBypassed } from './bypass.js';

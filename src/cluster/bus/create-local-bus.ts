@@ -1,8 +1,8 @@
 import { BusCore } from './bus-core.js';
 import type { EventBus } from './event-bus.js';
-import type { Clock } from '../../core/clock.js';
-import { limitStacks } from '../../core/handler-bugs.js';
-import type { Random } from '../../core/random.js';
+import type { Clock } from '../../base/clock.js';
+import { limitStacks } from '../../base/handler-bugs.js';
+import type { Random } from '../../base/random.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
 import { logBusFaults } from './bus-faults.js';
 import { eventBusFields } from './options.js';

@@ -1,5 +1,5 @@
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import { ClusterError } from '../../core/errors.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import { ClusterError } from '../../base/errors.js';
 import type { CreditRequest, CreditSource } from '../rpc/credit-source.js';
 
 /**

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import { ClusterError } from '../../core/errors.js';
-import { checkOptionNames, describeGiven } from '../../core/option-checks.js';
-import { findTopicFault, segmentToText, topicSegment } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkOptionNames, describeGiven } from '../../base/option-checks.js';
+import { findTopicFault, segmentToText, topicSegment } from '../../base/topic.js';
 import type { BusApi, BusEvent, ConfirmOptions, ConfirmReport, EventHandler, SubscribeOptions } from './api.js';
 import { conversionKey, type EventConversion, type RefusedEvent } from './event-conversion.js';
 import type { BusObservable } from './observe.js';

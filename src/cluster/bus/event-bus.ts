@@ -1,11 +1,11 @@
 import type { LateHandlers } from '../access/late-handlers.js';
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { ErrorOrigin } from '../../core/error-body.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import type { ErrorOrigin } from '../../base/error-body.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
 import type { Observable } from 'rxjs';
 import type {
   BusApi,

@@ -1,14 +1,14 @@
-import { ClusterError } from '../../core/errors.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
-import { checkNumber, optionError } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.js';
+import { checkNumber, optionError } from '../../base/option-checks.js';
+import { utf8Length } from '../../base/text.js';
 import type { PublishOptions } from './api.js';
 import { bypassHeader } from './bypass-mark.js';
 
 /** The options that every published event may have. */
 export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
 
-/** Checks these options; throws `invalid-options`, or `too-large` beyond a limit of `core/limits.ts`. */
+/** Checks these options; throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`. */
 export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
   if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
     throw optionError('exceptGroups', 'give a list of names', exceptGroups);

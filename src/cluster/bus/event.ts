@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import { readCaptures, type TopicPattern } from '../../core/topic.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import { readCaptures, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from './api.js';
 import { isBypassed } from './bypass-mark.js';
 

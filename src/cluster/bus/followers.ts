@@ -1,4 +1,4 @@
-import { matchesSegments, type TopicPattern, topicToSegments } from '../../core/topic.js';
+import { matchesSegments, type TopicPattern, topicToSegments } from '../../base/topic.js';
 import type { BusEvent } from './api.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 

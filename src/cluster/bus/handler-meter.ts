@@ -1,6 +1,6 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { EventHandler, SubscriptionTiming } from './api.js';
-import { isThenable } from '../../core/thenable.js';
+import { isThenable } from '../../base/thenable.js';
 
 /**
  * Measures every n-th event of a subscription: how long it waited and how long its handler took. Only subscriptions

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { BusEvent, EventHandler, PublishOptions } from './api.js';
 import { SharedEvent } from './event.js';
-import { isThenable } from '../../core/thenable.js';
+import { isThenable } from '../../base/thenable.js';
 
 /** An event before it is routed. */
 export interface Draft {

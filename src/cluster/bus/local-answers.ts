@@ -1,5 +1,5 @@
-import { type ErrorOrigin, toReceivedError } from '../../core/error-body.js';
-import type { ClusterError } from '../../core/errors.js';
+import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { AnswerSink } from './answers.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 

@@ -1,6 +1,6 @@
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import type { TopicPattern } from '../../core/topic.js';
-import type { Random } from '../../core/random.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import type { TopicPattern } from '../../base/topic.js';
+import type { Random } from '../../base/random.js';
 import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie, type TopicMatch } from './machine/topic-trie.js';

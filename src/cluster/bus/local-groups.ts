@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { CurrentGroupStrategy } from './api.js';
 import type { ResolvedSubscribeOptions } from './subscribe-options.js';
 

@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
 import { findConversion } from './event-conversion.js';
 import { createSubscriptionFilter } from './subscription-filter.js';

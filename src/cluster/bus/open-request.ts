@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { after, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { after, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import { takePackedPart } from '../../io/codec/packed-parts.js';
 import type { BusEvent } from './api.js';
 import { SharedEvent } from './event.js';

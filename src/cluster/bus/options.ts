@@ -1,8 +1,8 @@
 import type { Given, Resolved } from '../../config/field.js';
 import { boolean, callback, choice, code, converted, count, either, fields, size } from '../../config/kinds.js';
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 import type { Codec } from '../../io/codec/api.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { BusHooks } from './hooks.js';
 
 /** `BusHooks` has the whole contract, because programs implement it. */

@@ -1,4 +1,4 @@
-import type { TopicPattern } from '../../core/topic.js';
+import type { TopicPattern } from '../../base/topic.js';
 import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
 import type { AnswerSink, AnswerSource, BusRequest } from './answers.js';
 import type { ExplainedNode } from './explain.js';

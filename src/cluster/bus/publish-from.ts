@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 import {
   checkFlag,
   checkInteger,
@@ -9,8 +9,8 @@ import {
   checkOptionNames,
   checkWord,
   optionError,
-} from '../../core/option-checks.js';
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
+} from '../../base/option-checks.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
 import { captureContext } from '../../io/nodejs/async-context.js';
 import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
 import type { CreditSource } from '../rpc/credit-source.js';

@@ -1,5 +1,5 @@
-import { waitMaxMs } from '../../core/limits.js';
-import { checkNumber, checkOptionNames, checkWord, optionError } from '../../core/option-checks.js';
+import { waitMaxMs } from '../../base/limits.js';
+import { checkNumber, checkOptionNames, checkWord, optionError } from '../../base/option-checks.js';
 import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
 import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
 import { checkEventOptions, eventNames } from './event-options.js';
@@ -21,7 +21,7 @@ export function findPackedOption(options: PackedPublishOptions, hooks: BusHooks)
 
 /**
  * Checks the options of an event, from a caller here or from a guest, so that receivers accept what leaves this node.
- * Throws `invalid-options`, or `too-large` beyond a limit of `core/limits.ts`.
+ * Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
  */
 export function checkPublishOptions(options: PublishOptions): void {
   checkOptionNames(options, publishNames, 'publish');

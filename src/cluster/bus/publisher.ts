@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Random } from '../../core/random.js';
-import { findBusTenant } from '../../core/tenant-names.js';
-import { findTopicFault, parsePattern } from '../../core/topic.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Random } from '../../base/random.js';
+import { findBusTenant } from '../../base/tenant-names.js';
+import { findTopicFault, parsePattern } from '../../base/topic.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { BusEvent, CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';

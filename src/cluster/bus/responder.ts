@@ -1,9 +1,9 @@
-import { CancelSource, type CancelToken } from '../../core/cancel.js';
-import { logHandlerBug } from '../../core/handler-bugs.js';
-import { type Logger, silentLogger } from '../../core/logger.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, withoutCode } from '../../core/errors.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.js';
+import { logHandlerBug } from '../../base/handler-bugs.js';
+import { type Logger, silentLogger } from '../../base/logger.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
 import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import type { LateHandlers, LateWork } from '../access/late-handlers.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';

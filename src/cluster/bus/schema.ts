@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { isThenable } from '../../core/thenable.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { isThenable } from '../../base/thenable.js';
 
 /** The part of Standard Schema that is needed here. All libraries that implement it fit. */
 export interface StandardSchema {

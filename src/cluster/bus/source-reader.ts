@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import { nextTurn } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { nextTurn } from '../../base/time/waiting.js';
 
 /** What a `SourceReader` does with the values of its source. */
 export interface SourceSink {

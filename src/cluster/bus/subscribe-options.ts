@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import {
   checkFlag,
   checkFunction,
@@ -7,7 +7,7 @@ import {
   checkOptionNames,
   checkWord,
   optionError,
-} from '../../core/option-checks.js';
+} from '../../base/option-checks.js';
 import { findLaneFault } from './machine/interest-row.js';
 import {
   type CurrentGroupStrategy,

@@ -1,6 +1,6 @@
-import type { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import type { MonotonicMs } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import type { BusEvent } from './api.js';
 import type { SharedEvent } from './event.js';

@@ -1,8 +1,8 @@
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { isBadMessage } from '../../core/failures.js';
-import type { Logger } from '../../core/logger.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { isBadMessage } from '../../base/failures.js';
+import type { Logger } from '../../base/logger.js';
 import type {
   BusEvent,
   BusFault,
@@ -21,7 +21,7 @@ import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
 import { type Ending, type Sharing, SubscriberState, type Waiting } from './subscriber-state.js';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
-import { isThenable } from '../../core/thenable.js';
+import { isThenable } from '../../base/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
 /** What a subscription needs from its bus. */

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkOptionNames, optionError } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkOptionNames, optionError } from '../../base/option-checks.js';
 import {
   matchesPattern,
   matchesSegments,
@@ -7,7 +7,7 @@ import {
   PlainPattern,
   topicToSegments,
   type TopicPattern,
-} from '../../core/topic.js';
+} from '../../base/topic.js';
 import type { OnlyValues } from './api.js';
 
 /** Which topics a subscription gets: its patterns, and the set in `only`. Immutable; an update creates a new one. */

@@ -1,7 +1,7 @@
-import { after, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { waitMaxMs } from '../../core/limits.js';
-import { checkNumber, checkOptionNames, checkWord } from '../../core/option-checks.js';
+import { after, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { waitMaxMs } from '../../base/limits.js';
+import { checkNumber, checkOptionNames, checkWord } from '../../base/option-checks.js';
 import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.js';
 
 /** What all handles of one kind share, because there may be a million handles. */

@@ -1,8 +1,8 @@
-import { after, type CancelTimer, type Clock, setSharedTimer } from '../../core/clock.js';
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { perClock } from '../../core/time/per-clock.js';
-import { endTurnWith } from '../../core/time/slices.js';
+import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { perClock } from '../../base/time/per-clock.js';
+import { endTurnWith } from '../../base/time/slices.js';
 
 /** The deliveries of one tenant in a turn of the event loop. Each takes up to 20 µs, and one commit of the registry waits for several turns. */
 export const turnDeliveriesMax = 250;

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { PayloadView } from '../../base/payload-view.js';
 
 /** The compiler compares a plain callback in one direction only, and would then refuse a program's own links in place of those of a node. */
 type Bivariant<Callback> = Callback & Record<never, never>;

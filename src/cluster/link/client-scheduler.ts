@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import { endTurnWith, type Sliced } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { endTurnWith, type Sliced } from '../../base/time/slices.js';
 
 /** Work of one link that can pause after each step. */
 export interface ClientWork {

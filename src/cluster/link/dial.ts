@@ -1,9 +1,9 @@
-import { type Address, findAddress } from '../../core/address.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { type Address, findAddress } from '../../base/address.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
 import { findTlsFault } from '../../io/transport/tls-faults.js';
 import type { LinkPeer } from './api.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';
 import type { LinkHub } from './link-hub.js';
 import type { RsocketLink } from './rsocket-link.js';

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Link } from './api.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import { dialThrough } from './relay.js';

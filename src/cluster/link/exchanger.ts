@@ -1,6 +1,6 @@
-import { after, type Clock } from '../../core/clock.js';
-import { emptyBytes } from '../../core/bytes.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import { after, type Clock } from '../../base/clock.js';
+import { emptyBytes } from '../../base/bytes.js';
+import type { PayloadView } from '../../base/payload-view.js';
 import type { ExchangeRequest, Link, StreamSink } from './api.js';
 import { Dial, type DialDeps } from './dial.js';
 import type { LinkHub } from './link-hub.js';

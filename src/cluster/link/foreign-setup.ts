@@ -1,5 +1,5 @@
-import { errorText, readField, withoutCode } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { LinkPeer } from './api.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';

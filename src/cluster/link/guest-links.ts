@@ -1,12 +1,12 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections } from '../../io/transport/connections.js';
 import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from './api.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';

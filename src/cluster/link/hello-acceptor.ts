@@ -1,7 +1,7 @@
 import { ignoringSink } from './machine/ignoring-sink.js';
-import { isNodeName } from '../../core/ids.js';
-import { emptyBytes } from '../../core/bytes.js';
-import { textToBytes } from '../../core/text.js';
+import { isNodeName } from '../../base/ids.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { textToBytes } from '../../base/text.js';
 import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from './api.js';
 import { commonVersion, type HelloDeps, type HelloRefusal, introduce, isOtherCluster, toPeer } from './hello-dialer.js';
 import {
@@ -18,8 +18,8 @@ import {
 } from './hello-message.js';
 import type { GuessLimit, LoginTry } from '../access/guess-limit.js';
 import type { LinkFaults } from './link-faults.js';
-import { remoteToHost } from '../../core/ip-range.js';
-import { must } from '../../core/assert.js';
+import { remoteToHost } from '../../base/ip-range.js';
+import { must } from '../../base/assert.js';
 
 /** A hello whose proof is valid. The owner answers it once, now or later. */
 export interface ProvedHello {

@@ -1,10 +1,10 @@
-import { emptyBytes } from '../../core/bytes.js';
-import type { WireVersions } from '../../core/limits.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import { bytesToText } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import type { WireVersions } from '../../base/limits.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import { bytesToText } from '../../base/text.js';
 
 import { labelCapability, type LinkEnd, type LinkPeer, type StreamFault, type StreamSink, traitMark } from './api.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import {
   decodeHello,
@@ -21,7 +21,7 @@ import {
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { helloByte } from './stream-kinds.js';
-import { isRestoredLabel } from '../../core/restored-label.js';
+import { isRestoredLabel } from '../../base/restored-label.js';
 
 /** How this node introduces itself. */
 export interface Introduction {

@@ -12,11 +12,11 @@
  * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key. So it covers names, epochs, both nonces, versions
  * and capabilities. A message is a byte 1, a kind byte, and fields of (tag, length, bytes). Unknown tags are skipped.
  */
-import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
-import { isNodeName } from '../../core/ids.js';
-import { nodeNameBytesMax } from '../../core/limits.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import type { Secrets } from '../../core/secrets.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
+import { isNodeName } from '../../base/ids.js';
+import { nodeNameBytesMax } from '../../base/limits.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import type { Secrets } from '../../base/secrets.js';
 
 /** What a node says about itself in hello and challenge. */
 export interface HelloMessage {

@@ -1,4 +1,4 @@
-import { after } from '../../core/clock.js';
+import { after } from '../../base/clock.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { IncomingStream, LinkPeer, StreamSink } from './api.js';
 import type { Membership } from '../membership/api.js';

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { Sliced } from '../../core/time/slices.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { IncomingStream, LinkEnd, Stream, StreamRequest, StreamSink } from './api.js';
 import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.js';
 import type { EngineOptions } from './machine/rsocket-options.js';

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { Listeners } from '../../core/listeners.js';
-import type { LogFields, Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { Listeners } from '../../base/listeners.js';
+import type { LogFields, Logger } from '../../base/logger.js';
 
 /** Faults of links that a person must repair. */
 export type LinkFault = keyof typeof texts;

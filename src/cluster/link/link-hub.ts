@@ -1,11 +1,11 @@
 import { ignoringSink } from './machine/ignoring-sink.js';
-import { assert } from '../../core/assert.js';
-import type { Clock } from '../../core/clock.js';
-import { hashText } from '../../core/hash.js';
-import type { NodeId } from '../../core/ids.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { textToBytes } from '../../core/text.js';
+import { assert } from '../../base/assert.js';
+import type { Clock } from '../../base/clock.js';
+import { hashText } from '../../base/hash.js';
+import type { NodeId } from '../../base/ids.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { textToBytes } from '../../base/text.js';
 import type { Connection } from '../../io/transport/connections.js';
 import {
   type IncomingStream,

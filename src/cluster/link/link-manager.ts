@@ -2,18 +2,18 @@
  * The links of a node: one for each pair of members. Either side dials; a lost link is dialed again. The rules are in
  * `docs/internals/node.md` (Links, Stopping), `tie-break.ts` (both sides dial at once) and `hello-message.ts`.
  */
-import { findAddress } from '../../core/address.js';
-import { after, type Clock } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import { findAddress } from '../../base/address.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
 import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
 import type { ExchangeRequest, Link, LinkEnd, LinkEvent, LinkPeer, Links, StreamAcceptor, StreamKind } from './api.js';
 import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { wireVersion, wireVersionMin, type WireVersions } from '../../core/limits.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { ClusterError } from '../../base/errors.js';
+import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { PeerCertificate } from '../../io/transport/connections.js';
 import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.js';
 

@@ -1,10 +1,10 @@
-import type { CancelTimer } from '../../core/clock.js';
-import { emptyBytes } from '../../core/bytes.js';
-import { isNodeName } from '../../core/ids.js';
-import { nodeNameBytesMax } from '../../core/limits.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { isNodeName } from '../../base/ids.js';
+import { nodeNameBytesMax } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { onGrid } from '../../base/time/grid.js';
 import type { Member, Membership } from '../membership/api.js';
 import type { IncomingStream, Link, LinkPeer, StreamSink } from './api.js';
 import { Dial, type DialDeps } from './dial.js';

@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
 import type { Member, Membership } from '../membership/api.js';
 import { Dial, type DialDeps } from './dial.js';
 

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import { jitterMs, type Random } from '../../core/random.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import { jitterMs, type Random } from '../../base/random.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import type { LinkOptions } from './link-options.js';
 import { isWinner } from './tie-break.js';

@@ -3,10 +3,10 @@
  * `relay` with the name of the second. The relay connects to that member without TLS and copies bytes in both directions. TLS and hello
  * run between the two ends, so the relay can neither read a link with TLS nor pose as one of its ends.
  */
-import { emptyBytes } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
-import { nodeNameBytesMax } from '../../core/limits.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { nodeNameBytesMax } from '../../base/limits.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, StreamSink } from './api.js';
 import { type DialDeps, toAddress } from './dial.js';

@@ -8,13 +8,13 @@
  * - it drops items beyond the credit
  * - it joins fragments without a limit and in squared time, so it gets only whole frames
  */
-import { emptyBytes } from '../../core/bytes.js';
-import type { MonotonicMs } from '../../core/clock.js';
-import type { Sliced } from '../../core/time/slices.js';
-import { plainErrorBody } from '../../core/error-body.js';
-import { frameBytesMax } from '../../core/limits.js';
-import { PayloadView } from '../../core/payload-view.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { Sliced } from '../../base/time/slices.js';
+import { plainErrorBody } from '../../base/error-body.js';
+import { frameBytesMax } from '../../base/limits.js';
+import { PayloadView } from '../../base/payload-view.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import {
   type IncomingStream,
   type Interaction,

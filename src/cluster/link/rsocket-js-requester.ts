@@ -1,6 +1,6 @@
 import type { Flowable } from 'rsocket-flowable';
-import { emptyBytes } from '../../core/bytes.js';
-import { textToBytes } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { textToBytes } from '../../base/text.js';
 import { type StreamFault, streamErrorCodes } from './api.js';
 import type { JsSocket, RsocketJs } from './rsocket-js-module.js';
 import type { JsPayload, RsocketJsStream } from './rsocket-js-stream.js';

@@ -1,5 +1,5 @@
 import type { Flowable, Single } from 'rsocket-flowable';
-import { emptyBytes } from '../../core/bytes.js';
+import { emptyBytes } from '../../base/bytes.js';
 import type { Interaction } from './api.js';
 import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
 import { toFault } from './rsocket-js-requester.js';

@@ -1,8 +1,8 @@
 import { ignoringSink } from './machine/ignoring-sink.js';
-import { assert } from '../../core/assert.js';
-import { emptyBytes } from '../../core/bytes.js';
-import { PayloadView } from '../../core/payload-view.js';
-import { bytesToText } from '../../core/text.js';
+import { assert } from '../../base/assert.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { PayloadView } from '../../base/payload-view.js';
+import { bytesToText } from '../../base/text.js';
 import type { IncomingStream, Interaction, Link, LinkEnd, Stream, StreamFault, StreamSink } from './api.js';
 
 /** A stream of rsocket-js as `Stream`: two directions, each a subscriber or a subscription of the library. */

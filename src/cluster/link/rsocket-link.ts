@@ -1,5 +1,5 @@
-import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../core/clock.js';
-import { finishNow, type Sliced } from '../../core/time/slices.js';
+import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.js';
+import { finishNow, type Sliced } from '../../base/time/slices.js';
 import type { Connection, ConnectionEnd } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
 import type { ClientScheduler } from './client-scheduler.js';
@@ -11,7 +11,7 @@ import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { EngineFactory, LinkEngine } from './link-engine.js';
 import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
-import { emptyBytes } from '../../core/bytes.js';
+import { emptyBytes } from '../../base/bytes.js';
 import type { Stranger } from '../../io/transport/stranger-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';

@@ -1,6 +1,6 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after, type Clock } from '../../core/clock.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { PayloadView } from '../../base/payload-view.js';
 import { ByteQueue } from '../../io/transport/byte-queue.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/transport/connections.js';
 import { type Stream, streamErrorCodes, type StreamSink } from './api.js';

@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { Listeners } from '../../core/listeners.js';
-import { waitUntil } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { Listeners } from '../../base/listeners.js';
+import { waitUntil } from '../../base/time/waiting.js';
 import type { StreamKind } from './api.js';
 
 /** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../core/ids.js';
+import type { NodeId } from '../../base/ids.js';
 
 /**
  * Decides which of two connections between a pair of nodes stays. When both nodes dial at once, the dial of the smaller name wins. The

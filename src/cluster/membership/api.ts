@@ -1,5 +1,5 @@
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
 
 /**
  * `alive`: the member answers. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:

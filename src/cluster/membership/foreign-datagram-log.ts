@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import { KeyLimit } from '../../core/time/rate-limit.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { KeyLimit } from '../../base/time/rate-limit.js';
 import type { ForeignReason } from './machine/swim-effects.js';
 
 /**

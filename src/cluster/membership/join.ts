@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
 
 /** The wait of `start` until this node knows the other members. */
 export class Join {

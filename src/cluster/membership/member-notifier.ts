@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { Clock } from '../../base/clock.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { MemberEvent } from './api.js';
 
 /**

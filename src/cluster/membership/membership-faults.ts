@@ -1,4 +1,4 @@
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import type { SwimFault } from './machine/swim-effects.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 

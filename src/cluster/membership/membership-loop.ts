@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../core/clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.js';
 
 /** What the loop runs. */
 export interface MembershipLoopUser {

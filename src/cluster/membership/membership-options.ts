@@ -1,7 +1,7 @@
-import { ClusterError } from '../../core/errors.js';
-import { findAddress } from '../../core/address.js';
-import { isNodeName } from '../../core/ids.js';
-import { wireVersion, wireVersionMin, type WireVersions } from '../../core/limits.js';
+import { ClusterError } from '../../base/errors.js';
+import { findAddress } from '../../base/address.js';
+import { isNodeName } from '../../base/ids.js';
+import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.js';
 import { resolveSwimOptions, type SwimOptions } from './machine/swim-options.js';
 import { lanSwim, localSwim, wanSwim } from './machine/swim-profiles.js';
 import { checkSeeds, type SeedSource } from './seeds.js';

@@ -1,4 +1,4 @@
-import { addressToText } from '../../core/address.js';
+import { addressToText } from '../../base/address.js';
 
 /** Defaults for one kind of network. Every option of the same name replaces one of them. */
 export interface Profile {

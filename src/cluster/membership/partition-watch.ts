@@ -1,9 +1,9 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
 import type { MemberEvent, PartitionState } from './api.js';
 import { UserListeners } from './user-listeners.js';
 

@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { jitterMs, type Random } from '../../core/random.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { jitterMs, type Random } from '../../base/random.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
 import { SeedFinder, type SeedOptions } from './seeds.js';
 
 /** What the loop needs from the membership. */

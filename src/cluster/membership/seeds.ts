@@ -1,5 +1,5 @@
-import { type Address, addressToText, findAddress } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import { type Address, addressToText, findAddress } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 
 /**

@@ -1,8 +1,8 @@
-import { ClusterError, errorText } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { type Logger, silentLogger } from '../../core/logger.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { type Logger, silentLogger } from '../../base/logger.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { DatagramSeal } from './machine/datagram-seal.js';
 import type { KeyRing } from './machine/gossip-keys.js';
 import type { SwimEffects } from './machine/swim-effects.js';

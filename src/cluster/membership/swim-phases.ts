@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
 import type { SwimFault, SwimPhase } from './machine/swim-effects.js';
 import { toClusterError } from './membership-faults.js';
 

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
 import { DatagramSeal } from './machine/datagram-seal.js';
 import type { MemberCatalogue } from './machine/catalogue.js';
 import { drawEpoch } from './machine/identity.js';
@@ -10,7 +10,7 @@ import { KeyRing } from './machine/gossip-keys.js';
 import { SwimMachine } from './machine/swim.js';
 import type { DatagramSocket } from '../../io/transport/datagrams.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { Cipher, Secrets } from '../../core/secrets.js';
+import type { Cipher, Secrets } from '../../base/secrets.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 

@@ -1,6 +1,6 @@
 import { ignoringSink } from '../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../core/bytes.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { emptyBytes } from '../../base/bytes.js';
+import type { Unlisten } from '../../base/listeners.js';
 import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';
 
 /**

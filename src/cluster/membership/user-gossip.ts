@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import { isBytes } from '../../core/data.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { checkFunction, optionError } from '../../core/option-checks.js';
+import type { Clock } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import { isBytes } from '../../base/data.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { checkFunction, optionError } from '../../base/option-checks.js';
 import type { Gossip, GossipMessage } from './api.js';
 import { UserListeners } from './user-listeners.js';
 

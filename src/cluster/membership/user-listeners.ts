@@ -1,6 +1,6 @@
-import { thrownToFields } from '../../core/handler-bugs.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
+import { thrownToFields } from '../../base/handler-bugs.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
 
 /** Listeners of the program. If one of them throws, or rejects later, that is logged, and the others are still called. */
 export class UserListeners<T> {

@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { HeldItems } from '../access/held-items.js';
 import type { retriedByCaller } from './machine/retry-policy.js';
 

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../core/bytes.js';
+import { emptyBytes } from '../../base/bytes.js';
 
 /** Longer values get memory of their own, so that a block holds several values and little of it is wasted. */
 export const sharedBytesMax = 1024;

@@ -10,8 +10,8 @@
  * Each request defines its route until one of them was answered. Before that the receiver might not know the number, because a long
  * request may arrive after a short one that was sent later. Trace context and baggage are headers.
  */
-import type { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../core/limits.js';
+import type { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../base/limits.js';
 
 /** The destination of a call inside a node. */
 export interface Route {

@@ -1,5 +1,5 @@
 import type { CallContext } from './service-types.js';
-import { CancelSource, type CancelToken } from '../../core/cancel.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.js';
 
 /** The end of a call, for a call or request that its handler makes. */
 export function cancelOf({ signal }: Pick<CallContext, 'signal'>): CancelToken {

@@ -2,9 +2,9 @@
  * Composite metadata, which RSocket clients other than nodes send (Composite Metadata Extension v0, Routing Metadata Extension v0, Per Stream Data MIME
  * Types Extension v0): entries of `u8 1 + 7-bit well-known id | u8 length - 1, ASCII text`, `u24 length`, content.
  */
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { headersBytesMax } from '../../core/limits.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { headersBytesMax } from '../../base/limits.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Route } from './call-metadata.js';
 
 /** The metadata of a request of an RSocket client. */

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkObject, findTextsFault, withoutUndefined } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkObject, findTextsFault, withoutUndefined } from '../../base/option-checks.js';
+import { utf8Length } from '../../base/text.js';
 import { isOfOtherCluster } from '../access/system-names.js';
 import type { ContextOptions } from './context-types.js';
 

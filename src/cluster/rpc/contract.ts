@@ -1,8 +1,8 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { readField } from '../../core/errors.js';
-import { addHash, hashText } from '../../core/hash.js';
-import { serviceNameBytesMax } from '../../core/limits.js';
-import { checkFlag, checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
+import { readField } from '../../base/errors.js';
+import { addHash, hashText } from '../../base/hash.js';
+import { serviceNameBytesMax } from '../../base/limits.js';
+import { checkFlag, checkObject, checkOptionNames, optionError } from '../../base/option-checks.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from './api.js';
 
 /** A kind of error, without its types. */

@@ -1,5 +1,5 @@
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import { ClusterError } from '../../core/errors.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** The sender of the items in a queue. */
 export interface CreditReturn {

@@ -1,6 +1,6 @@
-import { detailsMax } from '../../core/error-body.js';
-import { ClusterError, type ErrorCode, readField } from '../../core/errors.js';
-import { checkOptionNames, optionError } from '../../core/option-checks.js';
+import { detailsMax } from '../../base/error-body.js';
+import { ClusterError, type ErrorCode, readField } from '../../base/errors.js';
+import { checkOptionNames, optionError } from '../../base/option-checks.js';
 import { decodeWith, type TypedSchema } from '../bus/schema.js';
 import { checkWordOf, type ErrorDescription } from './contract.js';
 

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../core/bytes.js';
+import { emptyBytes } from '../../base/bytes.js';
 import type { Codec } from '../../io/codec/api.js';
 
 /** A codec for programs that are not nodes: with them `undefined` is sent as no bytes. */

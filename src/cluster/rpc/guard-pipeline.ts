@@ -1,7 +1,7 @@
 import type { Observer, OperatorFunction, Subscriber, TeardownLogic } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 import { captureEntry, emitIn, type EnterContext, isEmitter } from './emit-in.js';
 import { mayAccumulate } from './may-accumulate.js';
 

@@ -1,7 +1,7 @@
 import { instanceKey, writeInstance } from './instance-row.js';
 import type { ServiceContract } from './contract.js';
-import type { NodeId } from '../../core/ids.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { NodeId } from '../../base/ids.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { LinkPeer } from '../link/api.js';
 import type { Member, Membership } from '../membership/api.js';
 import type { SharedTable, TableChange, Tables } from '../table/api.js';

@@ -1,5 +1,5 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { CallContext, RegisterOptions } from './service-types.js';
 
 /** Carries the option `idempotencyKey`. Every way in removes it from the headers of clients. */

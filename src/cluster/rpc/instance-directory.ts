@@ -1,5 +1,5 @@
-import { nodeKey, type NodeId } from '../../core/ids.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { nodeKey, type NodeId } from '../../base/ids.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { InstanceEvent, ServiceInstance } from './api.js';
 import type { SharedTable, TableChange } from '../table/api.js';
 import { instanceKey, readInstance, toInstance, writeInstance } from './instance-row.js';

@@ -1,5 +1,5 @@
-import { bytesToText, textToBytes } from '../../core/text.js';
-import type { NodeId } from '../../core/ids.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import type { NodeId } from '../../base/ids.js';
 import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from './api.js';
 import { isServiceWord } from './contract.js';
 import type { Registration } from './serving/registration.js';

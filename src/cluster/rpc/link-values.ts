@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.js';
 import { isSelfContained } from '../../io/codec/msgpack-forms.js';
 import { packAroundPart } from '../../io/codec/packed-parts.js';
@@ -8,7 +8,7 @@ import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '
 import { sharedBytesMax } from './byte-block.js';
 import { flagDefinitions } from './call-metadata.js';
 import { InputCopies } from './input-copies.js';
-import { findAccountValueHeapMax } from '../../core/limits.js';
+import { findAccountValueHeapMax } from '../../base/limits.js';
 
 /**
  * Finds the codec for the values of calls on each link. With a lane codec a value may refer to definitions that were sent before. On a link

@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
-import type { Logger } from '../../core/logger.js';
-import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';
+import { utf8Length } from '../../base/text.js';
 import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
 import { isSystemService } from '../access/system-names.js';
 import type { CallScope, ScopedCall } from './call-scope.js';

@@ -1,4 +1,4 @@
-import { ClusterError, notRun } from '../../core/errors.js';
+import { ClusterError, notRun } from '../../base/errors.js';
 
 /** Global, because a program may have loaded this package twice. It is not sent, so the error of a nested call never has it. */
 const mark = Symbol.for('scalebus.not-executed');

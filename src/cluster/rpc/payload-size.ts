@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Link, Stream } from '../link/api.js';
 
 /** Returns the error for a request that is too large for its link. Without this check the other side refuses it after all was sent. */

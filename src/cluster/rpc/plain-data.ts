@@ -1,5 +1,5 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { errorText, withoutCode } from '../../core/errors.js';
+import { errorText, withoutCode } from '../../base/errors.js';
 import { toEncodable } from '../../io/codec/data-codec.js';
 import type { PlainData } from '../../io/codec/plain-data-type.js';
 

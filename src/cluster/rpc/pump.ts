@@ -1,10 +1,10 @@
 import type { Observable, Subscription } from 'rxjs';
 import type { CreditRequest, CreditSource } from './credit-source.js';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { BoundedQueue } from '../../core/collections/bounded-queue.js';
-import { ClusterError } from '../../core/errors.js';
-import { describeGiven, optionError } from '../../core/option-checks.js';
-import { hearErrors, releaseSource, settle } from '../../core/release-source.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.js';
+import { ClusterError } from '../../base/errors.js';
+import { describeGiven, optionError } from '../../base/option-checks.js';
+import { hearErrors, releaseSource, settle } from '../../base/release-source.js';
 import { type LossyPolicy, type LossySource, withOverflow } from './sources.js';
 
 /** Where a pump sends items. None of its methods calls the pump. */

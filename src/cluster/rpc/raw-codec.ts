@@ -1,7 +1,7 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { isBytes } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { isBytes } from '../../base/data.js';
+import { ClusterError } from '../../base/errors.js';
+import type { PayloadView } from '../../base/payload-view.js';
 import type { Codec } from '../../io/codec/api.js';
 import { gcTrigger } from '../../io/codec/gc-trigger.js';
 import { ByteBlock, sharedBytesMax } from './byte-block.js';

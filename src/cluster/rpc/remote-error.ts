@@ -1,5 +1,5 @@
-import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../core/error-body.js';
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../base/error-body.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import { streamErrorCodes, type StreamFault } from '../link/api.js';
 
 /** An error in the form of an RSocket ERROR frame. The code says whether a handler was entered. */

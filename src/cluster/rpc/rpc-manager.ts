@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { Unlisten } from '../../core/listeners.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { AnswerStore } from './idempotency-key.js';
 import type { RpcOptions } from './rpc-options.js';
 import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.js';

@@ -1,7 +1,7 @@
 import type { Given, Resolved } from '../../config/field.js';
 import { boolean, callback, choice, converted, duration, either, fields, list, number } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { breakerDefaults } from './machine/breaker.js';
 import { retryDefaults, type RetryOptions } from './machine/retry-policy.js';
 import { strategies } from './machine/balance.js';

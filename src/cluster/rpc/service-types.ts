@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { MethodKind } from './api.js';
 import type { Strategy, Candidate } from './machine/balance.js';
 import type { CreditSource } from './credit-source.js';

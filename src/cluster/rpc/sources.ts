@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { checkFunction, checkNumber, checkWord, optionError } from '../../core/option-checks.js';
+import { checkFunction, checkNumber, checkWord, optionError } from '../../base/option-checks.js';
 import type { CreditRequest, CreditSource } from './credit-source.js';
 import type { OverflowPolicy } from '../bus/api.js';
 

@@ -1,6 +1,6 @@
 import type { Span, SpanKind, SpanOptions, Tracer } from '@opentelemetry/api';
-import { ClusterError, errorText, readField } from '../../core/errors.js';
-import { isThenable } from '../../core/thenable.js';
+import { ClusterError, errorText, readField } from '../../base/errors.js';
+import { isThenable } from '../../base/thenable.js';
 import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
 import { loadTraceApi, type TraceApi } from './trace-api.js';
 import { isRpcStream, type SpanMaker, TracedStream } from './traced-stream.js';

@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
 
 /**
  * A cached clock for calls. Reading the real clock takes at least 66 ns, and many calls begin within microseconds, after the same received

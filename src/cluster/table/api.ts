@@ -1,5 +1,5 @@
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
 
 /**
  * Tables that all nodes share: who subscribes to what, who serves what. Each node writes its own part; every peer holds

@@ -1,5 +1,5 @@
 import { isPasswordHash } from '../../cluster/access/passwords.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { requireWholeLogin } from '../../node/logins/api-tokens.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { RequestGuard } from './request-guard.js';

@@ -1,6 +1,6 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
-import type { IpRange } from '../../core/ip-range.js';
+import type { IpRange } from '../../base/ip-range.js';
 import { findForwardedHost } from '../../io/transport/forwarded-for.js';
 import { type MovableStranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 

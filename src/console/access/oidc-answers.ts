@@ -1,4 +1,4 @@
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import { refusal, textAnswer } from '../error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import type { GuardParts } from './request-guard.js';

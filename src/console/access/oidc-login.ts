@@ -1,9 +1,9 @@
 import type { Access } from '../../cluster/access/api.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { majorityMs, readMachineMs } from '../../core/time/cautious-time.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import type { Secrets } from '../../core/secrets.js';
-import { textToBytes } from '../../core/text.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { majorityMs, readMachineMs } from '../../base/time/cautious-time.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import type { Secrets } from '../../base/secrets.js';
+import { textToBytes } from '../../base/text.js';
 import { Caller, type LoginFacts } from '../../node/logins/caller.js';
 import type { SessionUser } from '../../node/logins/logins.js';
 import type { OidcSettings } from './oidc-options.js';

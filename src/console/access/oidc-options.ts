@@ -1,6 +1,6 @@
 import type { Resolved } from '../../config/field.js';
 import { converted, fields, having, list, map, pem, secret, text } from '../../config/kinds.js';
-import { isLoopbackHost } from '../../core/address.js';
+import { isLoopbackHost } from '../../base/address.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
 
 /** Codes and cookies travel to this address. */

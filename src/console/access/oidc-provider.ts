@@ -1,8 +1,8 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
 import * as client from 'openid-client';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { timeToDate } from '../../core/date-text.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { timeToDate } from '../../base/date-text.js';
 import { readCertificates } from '../../io/tls/certificates.js';
 import { toConnectTls } from '../../io/tls/tls-options.js';
 import { createFetch } from './provider-fetch.js';

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { ByteWriter } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ConnectTls } from '../../io/tls/tls-options.js';
 
 /** What the libraries for OIDC give to `fetch`. */

@@ -1,4 +1,4 @@
-import { packageVersion } from '../../core/version.js';
+import { packageVersion } from '../../base/version.js';
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
 import { errorToAnswer, jsonAnswer, refusal } from '../error-answer.js';

@@ -1,4 +1,4 @@
-import { packageVersion } from '../../core/version.js';
+import { packageVersion } from '../../base/version.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';

@@ -1,6 +1,6 @@
-import { Backlog } from '../../core/backlog.js';
-import type { Clock } from '../../core/clock.js';
-import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import { Backlog } from '../../base/backlog.js';
+import type { Clock } from '../../base/clock.js';
+import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { LongValues } from './long-values.js';
 
 /** A longer message of a WebSocket client waits for its turn. */

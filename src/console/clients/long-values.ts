@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
-import { toJson } from '../../core/plain-json.js';
-import { textToBytes } from '../../core/text.js';
-import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
+import { toJson } from '../../base/plain-json.js';
+import { textToBytes } from '../../base/text.js';
+import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { findShortJson, type JsonEnds, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
 import { rememberBytes } from '../../io/codec/known-bytes.js';

@@ -1,7 +1,7 @@
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import { assert } from '../../core/assert.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { assert } from '../../base/assert.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import { ask, follow } from '../../host/operations/ask-nodes.js';
 import { needsKey, type Operation } from '../../host/operations/operation.js';
 import type { Caller } from '../../node/logins/caller.js';

@@ -1,4 +1,4 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 import { askEach, type NodeAnswers } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import type { ConsoleNode } from '../console-node.js';

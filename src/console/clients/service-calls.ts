@@ -1,6 +1,6 @@
-import { base64ToBytes } from '../../core/base64.js';
-import type { CancelToken } from '../../core/cancel.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { base64ToBytes } from '../../base/base64.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';

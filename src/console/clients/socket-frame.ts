@@ -1,11 +1,11 @@
-import { type DataFault, isData } from '../../core/data.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
-import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../core/json-size.js';
-import { losesDigits } from '../../core/parse-json.js';
-import { findFaultInSlices, parseExactJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
-import { textToBytes } from '../../core/text.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { type DataFault, isData } from '../../base/data.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { checkInteger, findTextsFault, secretOptionError } from '../../base/option-checks.js';
+import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.js';
+import { losesDigits } from '../../base/parse-json.js';
+import { findFaultInSlices, parseExactJsonInSlices, type SeePiece } from '../../base/sliced-json.js';
+import { textToBytes } from '../../base/text.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { prepareLongValue } from './long-values.js';
 
 /** The fields of a message that may be any value. */

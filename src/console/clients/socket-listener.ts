@@ -1,14 +1,14 @@
 import { IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { CancelSource } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
+import { CancelSource } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import { patternsMax } from '../../cluster/access/pattern-size.js';
-import { TurnBudget } from '../../core/time/turn-budget.js';
+import { TurnBudget } from '../../base/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';

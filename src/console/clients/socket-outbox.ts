@@ -1,4 +1,4 @@
-import { textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../base/text.js';
 import type { WriteTimeSlice } from '../../io/transport/write-time-slice.js';
 import { toEventText } from './short-event.js';
 

@@ -1,10 +1,10 @@
-import type { TurnBudget } from '../../core/time/turn-budget.js';
-import { CancelSource } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
+import type { TurnBudget } from '../../base/time/turn-budget.js';
+import { CancelSource } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
 import { writeAnswerToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
-import { optionError, withoutUndefined } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { optionError, withoutUndefined } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
+import { normalizeTopic } from '../../base/topic.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';

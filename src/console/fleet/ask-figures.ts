@@ -1,6 +1,6 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';

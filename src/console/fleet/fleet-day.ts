@@ -1,6 +1,6 @@
-import { readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { type Figure, figureNames, type FleetFigures } from './fleet-figures.js';
 

@@ -1,7 +1,7 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { CancelTimer } from '../../core/clock.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { onGrid } from '../../base/time/grid.js';
 import type { HostNode } from '../../host/host-node.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';

@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
-import type { LimitedLog } from '../../core/limited-log.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import type { Clock } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
+import type { LimitedLog } from '../../base/limited-log.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
 import type { BridgeServer } from './api/bridge.js';
 import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.js';
 import type { BusApi } from '../../cluster/bus/api.js';

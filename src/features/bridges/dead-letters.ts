@@ -1,6 +1,6 @@
-import { withoutUndefined } from '../../core/option-checks.js';
-import { readField } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { readField } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
 import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
 import type { StreamDefinition, StreamEvent } from '../../state/streams/api.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { Pending } from '../../core/pending.js';
-import { endsInTime, within } from '../../core/time/waiting.js';
+import { ClusterError } from '../../base/errors.js';
+import { Pending } from '../../base/pending.js';
+import { endsInTime, within } from '../../base/time/waiting.js';
 import type { BridgeParts, Receipt } from './bridge-parts.js';
 
 /** The error of a late message waits so long for the words of the server. */

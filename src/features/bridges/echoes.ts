@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../core/listeners.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { type BridgeParts, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';

@@ -1,6 +1,6 @@
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import { readField } from '../../core/errors.js';
-import { checkFunction, optionError } from '../../core/option-checks.js';
+import { readField } from '../../base/errors.js';
+import { checkFunction, optionError } from '../../base/option-checks.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';

@@ -1,9 +1,9 @@
 import { metaHeader } from '../../cluster/rpc/context-meta.js';
-import { toHeapBytes, toLiveBytes } from '../../core/heap-bytes.js';
-import { toJson } from '../../core/plain-json.js';
-import { textInto, textToBytes, utf8Length } from '../../core/text.js';
-import type { Sliced } from '../../core/time/slices.js';
-import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../core/topic.js';
+import { toHeapBytes, toLiveBytes } from '../../base/heap-bytes.js';
+import { toJson } from '../../base/plain-json.js';
+import { textInto, textToBytes, utf8Length } from '../../base/text.js';
+import type { Sliced } from '../../base/time/slices.js';
+import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../base/topic.js';
 import {
   backHeader,
   fromHeader,

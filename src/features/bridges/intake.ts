@@ -1,8 +1,8 @@
-import { must } from '../../core/assert.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { hashText } from '../../core/hash.js';
-import { orderHeader } from '../../core/report-order.js';
-import { endsInTime, within } from '../../core/time/waiting.js';
+import { must } from '../../base/assert.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
+import { orderHeader } from '../../base/report-order.js';
+import { endsInTime, within } from '../../base/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';

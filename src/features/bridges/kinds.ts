@@ -1,6 +1,6 @@
 import type { RuleFunctions } from '../../expression/api.js';
 import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import { streams } from '../../state/streams/feature.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
@@ -12,7 +12,7 @@ import { bridgeResource, deliveryFields } from './options.js';
 import { findRetentionLoss } from '../../state/streams/api/retention-loss.js';
 import { fields } from '../../config/kinds.js';
 import { readDocument as readFields } from '../../config/read.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {

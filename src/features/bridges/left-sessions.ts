@@ -1,6 +1,6 @@
-import { CancelSource, type CancelToken } from '../../core/cancel.js';
-import type { Serializer } from '../../core/time/serializer.js';
-import { waitFor, within } from '../../core/time/waiting.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.js';
+import type { Serializer } from '../../base/time/serializer.js';
+import { waitFor, within } from '../../base/time/waiting.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 

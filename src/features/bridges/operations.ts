@@ -1,6 +1,6 @@
 import { call } from '../../cluster/rpc/contract.js';
 import { fields } from '../../config/kinds.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import { required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';

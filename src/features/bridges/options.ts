@@ -13,7 +13,7 @@ import {
   map,
   size,
 } from '../../config/kinds.js';
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 import { retry } from '../../config/retry-field.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { usualQueueSize } from './api/queue-size.js';

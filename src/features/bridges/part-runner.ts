@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { waitUntil, within } from '../../core/time/waiting.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { waitUntil, within } from '../../base/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import { notePastForwards } from './machine/past-forwards.js';
 import { type Progress, progressToBytes, type SendProgress } from './machine/progress.js';

@@ -1,7 +1,7 @@
-import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
-import { isBadMessage, isTransient } from '../../core/failures.js';
-import { Pending } from '../../core/pending.js';
-import { retryWhile } from '../../core/time/retry.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.js';
+import { isBadMessage, isTransient } from '../../base/failures.js';
+import { Pending } from '../../base/pending.js';
+import { retryWhile } from '../../base/time/retry.js';
 import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
 
 /** Records that are stored together. */

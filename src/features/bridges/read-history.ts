@@ -1,7 +1,7 @@
-import { CancelSource } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { within } from '../../core/time/waiting.js';
+import { CancelSource } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { within } from '../../base/time/waiting.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import type { BridgeFile } from './file/read-bridge.js';
 

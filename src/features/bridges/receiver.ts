@@ -1,12 +1,12 @@
 import { retainerHeader } from '../../cluster/access/system-names.js';
 import { metaHeader } from '../../cluster/rpc/context-meta.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
-import { headersBytesMax, headersMax } from '../../core/limits.js';
-import { utf8Length } from '../../core/text.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
-import { createSerializer } from '../../core/time/serializer.js';
-import { sleep } from '../../core/time/waiting.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
+import { headersBytesMax, headersMax } from '../../base/limits.js';
+import { utf8Length } from '../../base/text.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { sleep } from '../../base/time/waiting.js';
 import {
   backHeader,
   backMark,

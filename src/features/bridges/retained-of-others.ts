@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { readField } from '../../core/errors.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { readField } from '../../base/errors.js';
+import { sleep } from '../../base/time/waiting.js';
 import type { WaitingRetained } from './api/bridge.js';
 import { type BridgeParts, type FoundRetained, type QueueState, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';

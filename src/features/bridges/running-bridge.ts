@@ -1,9 +1,9 @@
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { hashText } from '../../core/hash.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { sleep } from '../../core/time/waiting.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { sleep } from '../../base/time/waiting.js';
 import { toOrigin } from './machine/marks.js';
 import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
 import { type BridgeDeps, type BridgeParts, type QueueLeader, queueName } from './bridge-parts.js';

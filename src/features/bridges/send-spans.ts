@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
 

@@ -1,10 +1,10 @@
-import { must } from '../../core/assert.js';
-import { CancelSource, type CancelToken } from '../../core/cancel.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { createSerializer, type Serializer } from '../../core/time/serializer.js';
-import { within } from '../../core/time/waiting.js';
+import { must } from '../../base/assert.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { createSerializer, type Serializer } from '../../base/time/serializer.js';
+import { within } from '../../base/time/waiting.js';
 import { Failover, type FailoverEffects } from './machine/failover.js';
 import type {
   BridgeContext,

@@ -1,5 +1,5 @@
 import type { QueueLeader, QueueRecord, Queues, Refusals } from './bridge-parts.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
   batchesToPieces,

@@ -1,7 +1,7 @@
-import { CancelSource } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
-import { within } from '../../core/time/waiting.js';
+import { CancelSource } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
+import { within } from '../../base/time/waiting.js';
 import type { ServerTest } from '../../host/resource-kind.js';
 import type { BridgeInfo } from './api.js';
 import type { BridgeContext, BridgeServer } from './api/bridge.js';

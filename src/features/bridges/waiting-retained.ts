@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import { sleep } from '../../base/time/waiting.js';
 import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';

@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { onGrid } from '../../base/time/grid.js';
 import { noteCertificates, readValidities, type Validity } from '../../io/tls/used-certificates.js';
 import type { BridgeFile } from './file/read-bridge.js';
 

@@ -1,5 +1,5 @@
-import { readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import {
   type BrokerAdmission,

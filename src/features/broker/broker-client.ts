@@ -1,6 +1,6 @@
-import { assert } from '../../core/assert.js';
-import { after, type CancelTimer } from '../../core/clock.js';
-import { RateLimit } from '../../core/time/rate-limit.js';
+import { assert } from '../../base/assert.js';
+import { after, type CancelTimer } from '../../base/clock.js';
+import { RateLimit } from '../../base/time/rate-limit.js';
 import type { Delivery } from './machine/delivery.js';
 import type { AcknowledgePacket, ConnectPacket, Properties, ReasonPacket } from '../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../io/mqtt/machine/read-packet.js';
@@ -12,8 +12,8 @@ import { splitPublish, writePublish } from '../../io/mqtt/machine/write-publish.
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
 import { dropLostWill } from './client-offer.js';

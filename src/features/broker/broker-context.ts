@@ -1,6 +1,6 @@
-import type { SmallMap } from '../../core/collections/small-map.js';
-import type { Clock } from '../../core/clock.js';
-import type { LimitedLog } from '../../core/limited-log.js';
+import type { SmallMap } from '../../base/collections/small-map.js';
+import type { Clock } from '../../base/clock.js';
+import type { LimitedLog } from '../../base/limited-log.js';
 import type { Latency } from '../../io/metrics/latency.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { Properties } from '../../io/mqtt/machine/packets.js';

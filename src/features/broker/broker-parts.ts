@@ -1,5 +1,5 @@
 import type { BusApi } from '../../cluster/bus/api.js';
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';

@@ -1,7 +1,7 @@
-import { toMonotonicMs } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { WindowLimit } from '../../core/time/rate-limit.js';
-import { nextTurn, sleep } from '../../core/time/waiting.js';
+import { toMonotonicMs } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { WindowLimit } from '../../base/time/rate-limit.js';
+import { nextTurn, sleep } from '../../base/time/waiting.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { WillFields } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';

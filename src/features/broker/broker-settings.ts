@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { optionError, withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError, withoutUndefined } from '../../base/option-checks.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { isExposed, listenerToUrl, type ResolvedListener, resolveListener } from './listener-options.js';

@@ -1,10 +1,10 @@
-import { after, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
-import { startGraceMs } from '../../core/time/start-grace.js';
-import { endsInTime, within } from '../../core/time/waiting.js';
+import { after, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
+import { startGraceMs } from '../../base/time/start-grace.js';
+import { endsInTime, within } from '../../base/time/waiting.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { Latency } from '../../io/metrics/latency.js';

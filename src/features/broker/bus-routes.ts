@@ -1,7 +1,7 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
-import { countSteps, type Sliced, SliceQueue } from '../../core/time/slices.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
+import { countSteps, type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';

@@ -1,10 +1,10 @@
-import type { LimitedLog } from '../../core/limited-log.js';
-import { topicLengthMax } from '../../core/limits.js';
-import { topicSegment } from '../../core/topic.js';
+import type { LimitedLog } from '../../base/limited-log.js';
+import { topicLengthMax } from '../../base/limits.js';
+import { topicSegment } from '../../base/topic.js';
 import type { ConnectionRecord } from './machine/slot/records.js';
 import { offlineMsMax } from './cluster/offline-events.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import { busRootOf, findTenant, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { busRootOf, findTenant, toOwnName, toOwnText } from '../../base/tenant-names.js';
 
 type ClientFields = Readonly<Record<string, unknown>>;
 

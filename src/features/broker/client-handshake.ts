@@ -23,9 +23,9 @@ import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Subjects } from '../../cluster/access/grants.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Holding } from '../../cluster/access/usage.js';
-import { findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
-import { Pending } from '../../core/pending.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.js';
+import { Pending } from '../../base/pending.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import { TopicMount } from './topic-mount.js';
 
 /** The closed connections whose packets still wait, by user and client id. Their slots do not know of a DISCONNECT among these, and would publish the will. */

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Logger } from '../../base/logger.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { DropReason } from './machine/session.js';
 import type { ClientReport } from './machine/slot/commands.js';

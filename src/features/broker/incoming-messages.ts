@@ -1,6 +1,6 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
-import { atGridBefore } from '../../core/time/grid.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../base/clock.js';
+import { atGridBefore } from '../../base/time/grid.js';
 import type { Timing } from '../../io/metrics/latency.js';
 import { Message } from '../../io/mqtt/machine/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';

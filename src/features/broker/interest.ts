@@ -1,6 +1,6 @@
 import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../../cluster/bus/api.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { topicLengthMax } from '../../core/limits.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { topicLengthMax } from '../../base/limits.js';
 import { withoutQueue } from './waiting-events.js';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
 

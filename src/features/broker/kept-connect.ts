@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { findPropertiesCost, findTextCost } from '../../cluster/access/machine/quotas.js';
 import type { ConnectPacket, Properties, WillFields } from '../../io/mqtt/machine/packets.js';
 import { readProperties } from '../../io/mqtt/machine/read-properties.js';

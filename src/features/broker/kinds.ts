@@ -1,10 +1,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Address } from '../../core/address.js';
-import { base64ToBytes } from '../../core/base64.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import type { Address } from '../../base/address.js';
+import { base64ToBytes } from '../../base/base64.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { resolveBrokerSettings } from './broker-settings.js';
 import type { HostNode } from '../../host/host-node.js';

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
-import { findIpRange, type IpRange } from '../../core/ip-range.js';
-import { optionError } from '../../core/option-checks.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
+import { findIpRange, type IpRange } from '../../base/ip-range.js';
+import { optionError } from '../../base/option-checks.js';
 import { clientCertificates, type ServerTls } from '../../io/tls/tls-options.js';
 import type { Resolved } from '../../config/field.js';
 import type { mqttListenerFields } from './options.js';

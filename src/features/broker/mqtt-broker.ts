@@ -1,7 +1,7 @@
 import type { DenyRule, DenyTarget } from './access/deny-list.js';
 import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
-import { addressToText } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import { addressToText } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js';
 import type { MqttBrokerOptions } from './options.js';
 import type { OpenBroker } from './open-broker.js';
@@ -9,7 +9,7 @@ import type { DenyReport } from './admin-rows.js';
 import type { HostNode } from '../../host/host-node.js';
 import { loadDevices } from '../devices/api/directory.js';
 import { checkRunning } from '../../host/running-node.js';
-import { UndoStack } from '../../core/collections/undo-stack.js';
+import { UndoStack } from '../../base/collections/undo-stack.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { onClientsRefused } from '../../state/sinks/api/missing-option.js';
 import { toBuiltInNode } from '../../host/host-of.js';

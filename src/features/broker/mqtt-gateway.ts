@@ -1,5 +1,5 @@
-import { type Address, findAddress } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import { type Address, findAddress } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 import { resolveMqttOptions } from './gateway/mqtt-options.js';
 import type { HostNode } from '../../host/host-node.js';
 import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.js';
@@ -12,7 +12,7 @@ import { showDeviceListener } from '../devices/api/device-listeners.js';
 import { toListenerLogin } from './devices/shown-listeners.js';
 import { limitGuesses } from '../devices/api/limit-guesses.js';
 import { openDeviceLogin } from '../devices/api/provisioning.js';
-import { findRemoteIp, isInRange } from '../../core/ip-range.js';
+import { findRemoteIp, isInRange } from '../../base/ip-range.js';
 import type { HostParts } from '../../host/host-parts.js';
 import type { Connections } from '../../io/transport/connections.js';
 import { proxiesToRanges } from '../../io/transport/proxies-field.js';

@@ -1,5 +1,5 @@
-import { must } from '../../core/assert.js';
-import { standingMs } from '../../core/collections/overload-queue.js';
+import { must } from '../../base/assert.js';
+import { standingMs } from '../../base/collections/overload-queue.js';
 import { uptimeOf } from '../devices/api/uptime.js';
 import type { ClientGate } from './access/client-gate.js';
 import { followLabelChanges } from './access/follow-label-changes.js';

@@ -1,7 +1,7 @@
 import { lstat, unlink } from 'node:fs/promises';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
-import { readField } from '../../core/errors.js';
-import { findRemoteIp, isInRange } from '../../core/ip-range.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
+import { readField } from '../../base/errors.js';
+import { findRemoteIp, isInRange } from '../../base/ip-range.js';
 import { MqttServer } from './gateway/mqtt-server.js';
 import type { Connections } from '../../io/transport/connections.js';
 import type { PacketOwner } from '../../io/mqtt/packet-owner.js';

@@ -1,8 +1,8 @@
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
-import { textToTime, timeFromNow } from '../../core/date-text.js';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { textToTime, timeFromNow } from '../../base/date-text.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { follow } from '../../host/operations/ask-nodes.js';
 import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having } from '../../config/kinds.js';

@@ -1,6 +1,6 @@
-import { errorText } from '../../core/errors.js';
-import { countSteps } from '../../core/time/slices.js';
-import { nextTurn } from '../../core/time/waiting.js';
+import { errorText } from '../../base/errors.js';
+import { countSteps } from '../../base/time/slices.js';
+import { nextTurn } from '../../base/time/waiting.js';
 import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import type { BrokerContext } from './broker-context.js';

@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../core/clock.js';
+import { after, type Clock } from '../../base/clock.js';
 import { Delivery } from './machine/delivery.js';
 import type { SenderPace } from '../../state/sinks/api.js';
 import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';

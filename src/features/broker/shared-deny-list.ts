@@ -6,12 +6,12 @@ import {
   type DenyTarget,
   readDenyRecord,
 } from './access/deny-list.js';
-import type { CancelTimer } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { onGrid } from '../../core/time/grid.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { onGrid } from '../../base/time/grid.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';

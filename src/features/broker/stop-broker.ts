@@ -1,4 +1,4 @@
-import { sleep } from '../../core/time/waiting.js';
+import { sleep } from '../../base/time/waiting.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerParts } from './broker-parts.js';
 import type { ClientMover } from './moving/client-mover.js';

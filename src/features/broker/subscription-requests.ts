@@ -8,10 +8,10 @@ import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.j
 import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 import { RetainedSender } from './retained-sender.js';
-import type { Clock } from '../../core/clock.js';
-import { perClock } from '../../core/time/per-clock.js';
-import { SliceQueue } from '../../core/time/slices.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { perClock } from '../../base/time/per-clock.js';
+import { SliceQueue } from '../../base/time/slices.js';
+import { sleep } from '../../base/time/waiting.js';
 
 /** A SUBSCRIBE, with the results for its first filters. */
 interface OpenRequest {

@@ -1,4 +1,4 @@
-import { findOwnName, mqttRootOf, toOwnText } from '../../core/tenant-names.js';
+import { findOwnName, mqttRootOf, toOwnText } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { ShownClient, ShownRetained } from './admin-rows.js';
 

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { findMqttTenant, findTenant } from '../../core/tenant-names.js';
-import { shareTurns } from '../../core/time/turns.js';
+import { ClusterError } from '../../base/errors.js';
+import { findMqttTenant, findTenant } from '../../base/tenant-names.js';
+import { shareTurns } from '../../base/time/turns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
 import { doubtUnowned, readStoredRecords } from '../../state/placement/api/role-remains.js';

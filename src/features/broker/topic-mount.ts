@@ -1,4 +1,4 @@
-import { findOwnName, mqttRootOf } from '../../core/tenant-names.js';
+import { findOwnName, mqttRootOf } from '../../base/tenant-names.js';
 import { Message } from '../../io/mqtt/machine/message.js';
 import type { ClientPacket, ConnectPacket, UserProperty } from '../../io/mqtt/machine/packets.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';

@@ -1,5 +1,5 @@
 import type { BusAudience } from '../../cluster/bus/api.js';
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { BusRoutes } from './bus-routes.js';

@@ -1,10 +1,10 @@
 import { isOfOtherCluster, viaHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { toHeapBytes } from '../../core/heap-bytes.js';
-import { HeldWorks } from '../../core/time/held-works.js';
-import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { toHeapBytes } from '../../base/heap-bytes.js';
+import { HeldWorks } from '../../base/time/held-works.js';
+import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';

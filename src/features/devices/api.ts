@@ -1,5 +1,5 @@
-import type { ReportOrder } from '../../core/report-order.js';
-import type { CancelToken } from '../../core/cancel.js';
+import type { ReportOrder } from '../../base/report-order.js';
+import type { CancelToken } from '../../base/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';
 import type { Duration } from '../../config/units.js';

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { findTenant } from '../../base/tenant-names.js';
 import { ask, follow, requireService } from '../../host/operations/ask-nodes.js';
 import { type Live, liveItems } from '../../host/operations/live.js';
 import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';

@@ -1,8 +1,8 @@
 import { userHeader } from '../../cluster/access/system-names.js';
 import { isLabelSelector } from '../../cluster/access/scope.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
-import { findTenant, toClusterName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { findTenant, toClusterName } from '../../base/tenant-names.js';
 import type { Devices } from './api.js';
 import type { Products } from './api/node-products.js';
 import type { Scoped } from './caller-scope.js';

@@ -1,4 +1,4 @@
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { eachPage } from '../../host/operations/paging.js';
 import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.js';
 

@@ -1,4 +1,4 @@
-import { closeOnUnsubscribe } from '../../core/closable-items.js';
+import { closeOnUnsubscribe } from '../../base/closable-items.js';
 import { callLater } from '../../host/call-later.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';

@@ -1,10 +1,10 @@
 import { call, type MethodDefinition } from '../../cluster/rpc/contract.js';
 import { fields } from '../../config/kinds.js';
-import { errorText, withoutCode } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
-import { toClusterName } from '../../core/tenant-names.js';
-import { nextTurn } from '../../core/time/waiting.js';
+import { errorText, withoutCode } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
+import { toClusterName } from '../../base/tenant-names.js';
+import { nextTurn } from '../../base/time/waiting.js';
 import { askEach, nodesOf } from '../../host/operations/ask-nodes.js';
 import { names, optional, whole } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';

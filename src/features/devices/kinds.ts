@@ -10,8 +10,8 @@ import { addProducts } from './products/product-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ListenerResources } from './api/document-protocol.js';
 import { listenerResource } from './listeners/options.js';
-import { finishNow, finishWithPauses } from '../../core/time/slices.js';
-import { createYield } from '../../core/time/turns.js';
+import { finishNow, finishWithPauses } from '../../base/time/slices.js';
+import { createYield } from '../../base/time/turns.js';
 
 const { name: _name, ...ownFields } = productFields.shape;
 /** A product up to this length is read in one step. */

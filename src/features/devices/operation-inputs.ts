@@ -1,7 +1,7 @@
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
 import { choice, data, duration } from '../../config/kinds.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';
 import { defineWire, idempotent } from '../../host/operations/wire.js';
 import type { DeviceFilter, DeviceState } from './api.js';

@@ -1,8 +1,8 @@
 import { call, stream } from '../../cluster/rpc/contract.js';
-import { timeToText } from '../../core/date-text.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
+import { timeToText } from '../../base/date-text.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
 import { readSecretPairs } from '../../host/commands/read-pairs.js';
 import { errorToBody, itemEvents } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
@@ -58,7 +58,7 @@ import {
 import { wantedOperations } from './wanted/wanted-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
 import { findHistoryRemovers } from './remove-device.js';
-import { escapeControls } from '../../core/log-text.js';
+import { escapeControls } from '../../base/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import {
   deviceOfTenant,

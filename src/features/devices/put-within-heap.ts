@@ -1,6 +1,6 @@
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { throwRefusal } from '../../cluster/access/usage.js';
-import { toClusterName } from '../../core/tenant-names.js';
+import { toClusterName } from '../../base/tenant-names.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { toName } from './directory/device-name.js';
 

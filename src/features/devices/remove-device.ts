@@ -1,7 +1,7 @@
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import { must } from '../../core/assert.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { checkFlag } from '../../core/option-checks.js';
+import { must } from '../../base/assert.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { checkFlag } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { DeviceName } from './api.js';
 import { loadDevices } from './api/directory.js';

@@ -1,5 +1,5 @@
-import { readField } from '../../core/errors.js';
-import { findOwnName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { readField } from '../../base/errors.js';
+import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { DeviceEntry, DeviceLogEntry, DevicePage, DeviceQuery, DeviceStatus } from './api.js';
 import type { ProductModel } from './api/product.js';

@@ -1,4 +1,4 @@
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { devicesSort, type TenantPart, type TenantSearch } from '../../host/tenant-part.js';
 import { doubtUnowned } from '../../state/placement/api/role-remains.js';

@@ -1,5 +1,5 @@
-import { type FailureClass, isFailover, isOverload } from '../../core/failures.js';
-import { retry } from '../../core/time/retry.js';
+import { type FailureClass, isFailover, isOverload } from '../../base/failures.js';
+import { retry } from '../../base/time/retry.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 
 /** Longer than the change of a leader after a stop or a crash, and shorter than the deadline of a call. */

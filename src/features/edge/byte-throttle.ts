@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { RateLimit } from '../../core/time/rate-limit.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { RateLimit } from '../../base/time/rate-limit.js';
+import { sleep } from '../../base/time/waiting.js';
 
 /** Limits how many bytes leave in a second, over everything that shares it. A part that is larger than a second's share goes whole, and the next ones wait for it. */
 export class ByteThrottle {

@@ -1,5 +1,5 @@
 import { isEdgeInstance } from '../../cluster/rpc/edge-instance.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.js';
 import type { CallMessage } from './call-message.js';
 import { MadeCalls } from './made-calls.js';

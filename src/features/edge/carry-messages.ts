@@ -1,5 +1,5 @@
 import { CreditedQueue } from '../../cluster/rpc/credited-queue.js';
-import type { PushQueue } from '../../core/collections/push-queue.js';
+import type { PushQueue } from '../../base/collections/push-queue.js';
 
 /** The side of a link that sends. */
 export interface Outbox<Message extends {}> {

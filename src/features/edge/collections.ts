@@ -1,6 +1,6 @@
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import type { Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import { Follower, type FollowedSource } from './follower.js';
 import {

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Random } from '../../core/random.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Random } from '../../base/random.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 import type { OwnStreams, StoredPlan } from './edge-streams.js';
 import type { HubConnection, OfferedStream, WantedStream } from './hub-connection.js';
 import type { Compressor } from '../../io/codec/compressor.js';

@@ -2,10 +2,10 @@ import { call, defineService, oneWay, type MethodDefinition, stream } from '../.
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import type { CallContext, ServiceClient } from '../../cluster/rpc/service-types.js';
 import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
 import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';

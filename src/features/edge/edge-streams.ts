@@ -1,6 +1,6 @@
 import { isFileStream } from '../../cluster/access/system-names.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
 import { SentStream } from './sent-stream.js';
 import type { LocalStreams, NodeStreams } from '../../state/streams/api/engine.js';

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Backoff } from '../../core/time/backoff.js';
-import { retryPauseMs } from '../../core/time/retry.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Backoff } from '../../base/time/backoff.js';
+import { retryPauseMs } from '../../base/time/retry.js';
 import {
   type ChunkSource,
   type Life,

@@ -1,10 +1,10 @@
-import { onAbort } from '../../core/abort-listener.js';
-import type { Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-import { endsInTime, waitFor, within } from '../../core/time/waiting.js';
+import { onAbort } from '../../base/abort-listener.js';
+import type { Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
+import { endsInTime, waitFor, within } from '../../base/time/waiting.js';
 import { dialMs, type HubLink, type HubPurpose } from './hub-link.js';
 import { watchSilence } from './watch-silence.js';
 

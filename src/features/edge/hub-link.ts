@@ -6,7 +6,7 @@ import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';

@@ -1,6 +1,6 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { ClusterError } from '../../base/errors.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { EdgeMethods } from './edge-contract.js';
 
 /** The hub of this cluster, while there is a connection. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { chunkToBytes, type Transfer } from '../../state/streams/api/engine.js';
 import type { PartChannel } from './hub-connection.js';
 import type { Packer } from './packer.js';

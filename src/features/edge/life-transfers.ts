@@ -1,5 +1,5 @@
-import { must } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
+import { must } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
 import type { LogBatch } from '../../io/storage/log.js';
 import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { Chunk, ChunkSource, Life, Transfer } from '../../state/streams/api/engine.js';

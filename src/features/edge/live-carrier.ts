@@ -1,9 +1,9 @@
-import { CancelSource } from '../../core/cancel.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { CancelSource } from '../../base/cancel.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 
 /** What a carrier needs. */

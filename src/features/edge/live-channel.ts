@@ -3,8 +3,8 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
 import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
 import type { EdgeMethods, LiveStart } from './edge-contract.js';
-import { ClusterError } from '../../core/errors.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { ClusterError } from '../../base/errors.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 
 /** Messages that wait for a slow other side. Further events are dropped, because they are of the moment; streams keep what must arrive. */
 const waitingMax = 10_000;

@@ -1,7 +1,7 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
-import { normalizeTopic } from '../../core/topic.js';
-import type { Logger } from '../../core/logger.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
+import { normalizeTopic } from '../../base/topic.js';
+import type { Logger } from '../../base/logger.js';
 import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';

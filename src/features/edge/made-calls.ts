@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 import type { CallMessage, CallRequest } from './call-message.js';
 import { refusalToError } from './refusal.js';
 

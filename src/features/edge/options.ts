@@ -2,8 +2,8 @@ import { hubAdvice, hubName } from '../../cluster/access/options.js';
 import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.js';
 import type { Given, Resolved } from '../../config/field.js';
 import { address, converted, fields, having, list, size, text } from '../../config/kinds.js';
-import { isNodeName } from '../../core/ids.js';
-import { optionError } from '../../core/option-checks.js';
+import { isNodeName } from '../../base/ids.js';
+import { optionError } from '../../base/option-checks.js';
 
 /** The option `edge` of a node. */
 export const edgeFields = fields({

@@ -1,6 +1,6 @@
-import { readField } from '../../core/errors.js';
-import { toHeapBytes } from '../../core/heap-bytes.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { readField } from '../../base/errors.js';
+import { toHeapBytes } from '../../base/heap-bytes.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { withPackedPart } from '../../io/codec/packed-parts.js';
 import { noteDecodedSize } from '../../io/codec/sliced-reader.js';

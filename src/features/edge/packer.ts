@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 
 /** Shorter chunks are sent as they are. */

@@ -2,7 +2,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { PartChannel } from './hub-connection.js';
 import type { ByteThrottle } from './byte-throttle.js';
 import type { EdgeMethods, ChannelMessage } from './edge-contract.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 
 /** What is sent, and how fast. */
 interface Way {

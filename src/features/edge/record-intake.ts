@@ -1,9 +1,9 @@
 import type { Principal } from '../../cluster/access/principal.js';
 import { isLabelSelector } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import { findAccountValueHeapMax } from '../../core/limits.js';
-import { SliceQueue } from '../../core/time/slices.js';
+import { ClusterError } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import { findAccountValueHeapMax } from '../../base/limits.js';
+import { SliceQueue } from '../../base/time/slices.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { usageOf } from '../../host/node-usage.js';

@@ -1,8 +1,8 @@
 import type { Payer } from '../../cluster/access/machine/quotas.js';
 import type { Usage } from '../../cluster/access/usage.js';
-import type { Clock } from '../../core/clock.js';
-import { createSerializer } from '../../core/time/serializer.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { sleep } from '../../base/time/waiting.js';
 import type { LogBatch } from '../../io/storage/log.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';

@@ -1,4 +1,4 @@
-import { ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
+import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
 
 /** An error as it crosses the link between an edge and its hub. */
 export interface Refusal {

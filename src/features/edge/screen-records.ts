@@ -1,9 +1,9 @@
 import type { Principal } from '../../cluster/access/principal.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import { ByteWriter } from '../../core/bytes.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { countSteps, type Sliced } from '../../core/time/slices.js';
-import { matchesPattern, topicToSegments } from '../../core/topic.js';
+import { ByteWriter } from '../../base/bytes.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { countSteps, type Sliced } from '../../base/time/slices.js';
+import { matchesPattern, topicToSegments } from '../../base/topic.js';
 import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';

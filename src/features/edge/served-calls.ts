@@ -1,5 +1,5 @@
-import { CancelSource } from '../../core/cancel.js';
-import { ClusterError } from '../../core/errors.js';
+import { CancelSource } from '../../base/cancel.js';
+import { ClusterError } from '../../base/errors.js';
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
 import type { CallMessage, CallRequest } from './call-message.js';

@@ -1,5 +1,5 @@
 import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
-import { nextTurn, waitFor } from '../../core/time/waiting.js';
+import { nextTurn, waitFor } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { edgeOffersContract } from './edge-contract.js';
 

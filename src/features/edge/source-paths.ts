@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { edgeOffersContract } from './edge-contract.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { matchesPattern, topicToSegments } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { matchesPattern, topicToSegments } from '../../base/topic.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import type { Transfer } from '../../state/streams/api/engine.js';

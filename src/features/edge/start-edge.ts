@@ -1,5 +1,5 @@
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';

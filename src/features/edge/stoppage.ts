@@ -1,5 +1,5 @@
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import type { Concerns } from '../../host/concerns.js';
 
 /** What a stoppage is reported to. */

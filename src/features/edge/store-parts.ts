@@ -1,11 +1,11 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { ChannelMessage } from './edge-contract.js';
 import type { EdgeCapacity } from './limits/edge-capacity.js';
 import type { RecordThrottle } from './record-throttle.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 
 /** Bytes of one chunk after it was unpacked: the largest record and its head. */
 const chunkBytesMax = 17 * 1024 * 1024;

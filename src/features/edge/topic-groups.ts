@@ -1,6 +1,6 @@
 import type { EventBus } from '../../cluster/bus/event-bus.js';
-import type { Clock } from '../../core/clock.js';
-import { findTopicFault } from '../../core/topic.js';
+import type { Clock } from '../../base/clock.js';
+import { findTopicFault } from '../../base/topic.js';
 import type { TopicGroups } from './live-link.js';
 
 /** Returns what finds the groups of a topic. It asks the bus once in a turn, however many edges get the event. */

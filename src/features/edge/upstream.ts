@@ -1,8 +1,8 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Backoff } from '../../core/time/backoff.js';
-import { retryPauseMs } from '../../core/time/retry.js';
-import { every } from '../../core/time/every.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Backoff } from '../../base/time/backoff.js';
+import { retryPauseMs } from '../../base/time/retry.js';
+import { every } from '../../base/time/every.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import type { Chunk } from '../../state/streams/api/engine.js';

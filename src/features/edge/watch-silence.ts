@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import { onGrid } from '../../base/time/grid.js';
 
 /** What shows whether the other side of a link is there. */
 export interface Pulse {

@@ -1,7 +1,7 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import type { Secrets } from '../../core/secrets.js';
-import { createFairSerializer } from '../../core/time/serializer.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import type { Secrets } from '../../base/secrets.js';
+import { createFairSerializer } from '../../base/time/serializer.js';
+import { findTenant } from '../../base/tenant-names.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.js';

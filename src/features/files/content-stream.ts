@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type { StreamEvent, StreamGap, StreamSettings } from '../../state/streams/api.js';
 import { EventReader, type NodeStreams } from '../../state/streams/api/engine.js';
 import { streamMark } from './file-names.js';

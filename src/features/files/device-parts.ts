@@ -1,5 +1,5 @@
-import { ByteWriter } from '../../core/bytes.js';
-import { checkInteger } from '../../core/option-checks.js';
+import { ByteWriter } from '../../base/bytes.js';
+import { checkInteger } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { DeviceServices } from '../devices/api/device-services.js';
 import { filesRef } from './files-ref.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import { type DiskHeadroom, spaceForFiles } from '../../io/storage/disk-watch.js';
 import type { SpaceRequest } from './wires.js';
 

@@ -1,9 +1,9 @@
 import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { within } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { within } from '../../base/time/waiting.js';
 import type { ContentStream } from './content-stream.js';
 import type { DiskClaims } from './disk-claims.js';
 import { fileSpaceContract, type SpaceRequest } from './wires.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { read } from '../../config/read.js';
-import { ClusterError } from '../../core/errors.js';
-import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
 import type { GetFileOptions } from './api.js';
 import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
 import { sha256Field } from './inputs.js';

@@ -1,4 +1,4 @@
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { AdaptedRequest } from '../edge/api/hub-files.js';
 import { findFileUrl } from './file-url.js';

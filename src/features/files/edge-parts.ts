@@ -1,4 +1,4 @@
-import { checkInteger } from '../../core/option-checks.js';
+import { checkInteger } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { FilesForEdges } from '../edge/api/hub-files.js';
 import { filesRef } from './files-ref.js';

@@ -1,4 +1,4 @@
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 import { callLater } from '../../host/call-later.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';

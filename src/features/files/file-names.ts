@@ -1,4 +1,4 @@
-import { toOwnName } from '../../core/tenant-names.js';
+import { toOwnName } from '../../base/tenant-names.js';
 
 /** The names of all streams with the bytes of files begin with this. `isFileStream` closes them to logins. */
 export const streamMark = 'scalebus-file';

@@ -1,6 +1,6 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import { findRendezvous } from '../../core/rendezvous.js';
+import { findRendezvous } from '../../base/rendezvous.js';
 import { toBaseName } from './file-names.js';
 
 /** A node announces in the tag `url` how the signed addresses of its port begin. */

@@ -1,9 +1,9 @@
 import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { isTransient } from '../../core/failures.js';
-import { retry, type RetryPlan } from '../../core/time/retry.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { isTransient } from '../../base/failures.js';
+import { retry, type RetryPlan } from '../../base/time/retry.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 
 /** How a program or a command reaches the service of files. */

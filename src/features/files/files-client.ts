@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkObject, withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { checkUsable } from '../../host/running-node.js';

@@ -1,6 +1,6 @@
 import type { Field } from '../../config/field.js';
 import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.js';
-import { toOwnName } from '../../core/tenant-names.js';
+import { toOwnName } from '../../base/tenant-names.js';
 import { anyText, flag, optional, required, whole } from '../../host/operations/inputs.js';
 import { callBytesMax } from './wires.js';
 

@@ -1,4 +1,4 @@
-import { createFairSerializer } from '../../core/time/serializer.js';
+import { createFairSerializer } from '../../base/time/serializer.js';
 
 /** Runs a few tasks at a time, so that their memory and their work in one turn are bounded. Owners take turns. Its users limit what waits. */
 export class Lanes {

@@ -1,6 +1,6 @@
 import { fields } from '../../config/kinds.js';
-import { base64ToBytes } from '../../core/base64.js';
-import { ClusterError } from '../../core/errors.js';
+import { base64ToBytes } from '../../base/base64.js';
+import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
 import { flag, toggle } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';

@@ -1,11 +1,11 @@
 import type { Access } from '../../cluster/access/api.js';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { findRendezvous } from '../../core/rendezvous.js';
-import type { Secrets } from '../../core/secrets.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import type { Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { findRendezvous } from '../../base/rendezvous.js';
+import type { Secrets } from '../../base/secrets.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';
 import { Lanes } from './lanes.js';

@@ -1,6 +1,6 @@
 import { usualFileBytes } from '../../cluster/access/tenant.js';
-import { ClusterError } from '../../core/errors.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';

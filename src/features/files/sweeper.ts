@@ -1,7 +1,7 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { every } from '../../core/time/every.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { every } from '../../base/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { Catalog, Pending, StoredFile } from './catalog.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';

@@ -1,4 +1,4 @@
-import { findOwnName } from '../../core/tenant-names.js';
+import { findOwnName } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
 import type { FileInfo } from './api.js';
 import type { NamedFile } from './wires.js';

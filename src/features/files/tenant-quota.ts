@@ -1,5 +1,5 @@
 import { type Tenant, usualFileBytes } from '../../cluster/access/tenant.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { QuotaUse } from '../../host/tenant-part.js';
 import { registry } from '../../state/registry/feature.js';

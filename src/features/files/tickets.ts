@@ -1,6 +1,6 @@
-import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Secrets } from '../../core/secrets.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Secrets } from '../../base/secrets.js';
 import { bytesToHex, hexInto } from '../../io/storage/machine/log-id.js';
 
 /** A ticket whose signature is not checked yet. */

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { unlessAborted } from '../../core/abort-listener.js';
-import { emptyBytes } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
-import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
-import { every } from '../../core/time/every.js';
+import { unlessAborted } from '../../base/abort-listener.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.js';
+import { every } from '../../base/time/every.js';
 import type { FileInfo, PutFileOptions } from './api.js';
 import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
 import { callBytesMax, finishMs, type NamedUpload, wires } from './wires.js';

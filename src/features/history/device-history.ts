@@ -1,4 +1,4 @@
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { nodesOf } from '../../host/operations/ask-nodes.js';
 import type { RecordedHistory } from '../devices/api/recorded-history.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkObject, withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.js';
 import type { HostNode } from '../../host/host-node.js';
 import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';

@@ -1,9 +1,9 @@
 import type { Resolved } from '../../config/field.js';
 import { read, readDocument } from '../../config/read.js';
 import { durationToText } from '../../config/units.js';
-import { ClusterError } from '../../core/errors.js';
-import { optionError, withoutUndefined } from '../../core/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError, withoutUndefined } from '../../base/option-checks.js';
+import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import type { DatabaseSettings } from './databases/options.js';

@@ -1,4 +1,4 @@
-import type { CancelToken } from '../../core/cancel.js';
+import type { CancelToken } from '../../base/cancel.js';
 import type {
   HistoryAggregate,
   HistoryCompleteness,

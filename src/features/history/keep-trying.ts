@@ -1,8 +1,8 @@
-import { CancelSource } from '../../core/cancel.js';
-import { errorText, readField, withoutCode } from '../../core/errors.js';
-import { isTransient } from '../../core/failures.js';
-import type { Backoff } from '../../core/time/backoff.js';
-import { retryWhile } from '../../core/time/retry.js';
+import { CancelSource } from '../../base/cancel.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import { isTransient } from '../../base/failures.js';
+import type { Backoff } from '../../base/time/backoff.js';
+import { retryWhile } from '../../base/time/retry.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 

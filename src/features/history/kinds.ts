@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { findTenant, toOwnName } from '../../core/tenant-names.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import type { DataLoss, DocumentKind, KeptLimits, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { findTenant, toOwnName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { HistoryDefinition } from './history-definition.js';
 import type { HistoryStore, HistoryStores, NamedStore } from './history-store.js';
 import type { RunningStore, StoreContext } from './running-store.js';

@@ -1,8 +1,8 @@
 import { choice, list } from '../../config/kinds.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { isLongInteger } from '../../core/parse-json.js';
-import { hasFields } from '../../core/value-paths.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { isLongInteger } from '../../base/parse-json.js';
+import { hasFields } from '../../base/value-paths.js';
 import { readPairs } from '../../host/commands/read-pairs.js';
 import {
   aboveZero,

@@ -1,6 +1,6 @@
 import { boolean, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type NodeWork } from '../../host/commands/command.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.js';
 import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';

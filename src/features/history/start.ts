@@ -1,6 +1,6 @@
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
 import { findNodeDefinition } from './history-definition.js';
 import { keepTrying } from './keep-trying.js';

@@ -1,7 +1,7 @@
-import { readField } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
-import { findOwnName, toClusterName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { readField } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
+import { findOwnName, toClusterName, toOwnName, toOwnText } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { DeviceName } from '../devices/api.js';
 import type {

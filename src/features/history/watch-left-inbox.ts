@@ -1,6 +1,6 @@
-import type { CancelTimer } from '../../core/clock.js';
-import { partitionName } from '../../core/partition.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { partitionName } from '../../base/partition.js';
+import { onGrid } from '../../base/time/grid.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';

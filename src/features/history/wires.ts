@@ -1,5 +1,5 @@
 import { call, stream } from '../../cluster/rpc/contract.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
 import type { DeviceName } from '../devices/api.js';
 import type {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { JobSummary } from './api.js';
 
 /** Throws if a job lacks its counts, because a program would take it for empty. Callers would retry `unavailable`, and lose the reason. */

@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import { WindowLimit } from '../../core/time/rate-limit.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { WindowLimit } from '../../base/time/rate-limit.js';
 
 const hourMs = 3_600_000;
 

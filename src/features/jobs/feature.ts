@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { callLater } from '../../host/call-later.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { Registry } from '../../state/registry/api.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { hashText } from '../../core/hash.js';
+import { ClusterError } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
 import type { JobInfo, JobStatus } from './api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../state/registry/api/registry-checks.js';

@@ -1,9 +1,9 @@
 import { Cron } from 'croner';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { optionError } from '../../core/option-checks.js';
-import type { Clock } from '../../core/clock.js';
-import { isFarAhead } from '../../core/time/cautious-time.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { optionError } from '../../base/option-checks.js';
+import type { Clock } from '../../base/clock.js';
+import { isFarAhead } from '../../base/time/cautious-time.js';
 import type { JobQueue } from './machine/job-queue.js';
 import { maySchedule } from './machine/job-rules.js';
 import { createRun, type RunRecord, type ScheduleRecord } from './machine/run-records.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import type { Retry } from '../../core/time/backoff.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Retry } from '../../base/time/backoff.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { JobSchedule } from './job-schedule.js';

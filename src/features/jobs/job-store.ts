@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { share } from 'rxjs/internal/operators/share';
-import { onAbort } from '../../core/abort-listener.js';
-import { begun, ClusterError } from '../../core/errors.js';
+import { onAbort } from '../../base/abort-listener.js';
+import { begun, ClusterError } from '../../base/errors.js';
 import type { RegistryEvent } from '../../state/registry/api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-deps.js';

@@ -1,8 +1,8 @@
-import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
-import { ClusterError } from '../../core/errors.js';
-import { findJsonFault } from '../../core/json-data.js';
-import { toJson } from '../../core/plain-json.js';
-import { utf8Length } from '../../core/text.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
+import { ClusterError } from '../../base/errors.js';
+import { findJsonFault } from '../../base/json-data.js';
+import { toJson } from '../../base/plain-json.js';
+import { utf8Length } from '../../base/text.js';
 import { wrapInstance } from '../../io/codec/class-envelope.js';
 import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';

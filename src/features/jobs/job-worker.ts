@@ -1,10 +1,10 @@
 import type { Subscription } from 'rxjs';
-import { unlessAborted } from '../../core/abort-listener.js';
-import { after, type CancelTimer } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { retryWhile } from '../../core/time/retry.js';
-import { endsInTime } from '../../core/time/waiting.js';
-import { dueNowMs } from '../../core/time/cautious-time.js';
+import { unlessAborted } from '../../base/abort-listener.js';
+import { after, type CancelTimer } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { retryWhile } from '../../base/time/retry.js';
+import { endsInTime } from '../../base/time/waiting.js';
+import { dueNowMs } from '../../base/time/cautious-time.js';
 import type { FoundLag } from '../../host/lags.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import type { RegistrySession } from '../../state/registry/api.js';

@@ -1,7 +1,7 @@
 import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.js';
-import { textToTime } from '../../core/date-text.js';
-import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
+import { textToTime } from '../../base/date-text.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import { aboveZero, flag, instant, optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';

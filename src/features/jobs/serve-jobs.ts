@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { HostNode } from '../../host/host-node.js';
 import type { JobInfo, JobStart, JobTime } from './api.js';
 import { checkCounted } from './check-counted.js';

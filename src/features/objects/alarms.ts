@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../core/clock.js';
-import { TimerWheel, type WheelEntry } from '../../core/time/timer-wheel.js';
+import { after, type Clock } from '../../base/clock.js';
+import { TimerWheel, type WheelEntry } from '../../base/time/timer-wheel.js';
 
 interface Alarm extends WheelEntry {
   readonly slot: number;

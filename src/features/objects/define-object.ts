@@ -6,7 +6,7 @@ import {
   checkObject,
   checkOptionNames,
   optionError,
-} from '../../core/option-checks.js';
+} from '../../base/option-checks.js';
 import type {
   CheckedDefinition,
   NoMethods,

@@ -1,7 +1,7 @@
-import { cloneData } from '../../core/data.js';
+import { cloneData } from '../../base/data.js';
 import { toPackable } from '../../io/codec/data-codec.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { describeGiven } from '../../core/option-checks.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { describeGiven } from '../../base/option-checks.js';
 import { defineObject } from './define-object.js';
 import type { NodeObjects, ObjectAddress } from './node-objects.js';
 import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.js';

@@ -1,4 +1,4 @@
-import type { ErrorOrigin } from '../../core/error-body.js';
+import type { ErrorOrigin } from '../../base/error-body.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import type { KeyedObjects } from './api.js';

@@ -1,10 +1,10 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { logHandlerBug } from '../../core/handler-bugs.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Logger } from '../../core/logger.js';
-import { optionError, withoutUndefined } from '../../core/option-checks.js';
-import { TimerWheel } from '../../core/time/timer-wheel.js';
-import { dueNowMs } from '../../core/time/cautious-time.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { logHandlerBug } from '../../base/handler-bugs.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Logger } from '../../base/logger.js';
+import { optionError, withoutUndefined } from '../../base/option-checks.js';
+import { TimerWheel } from '../../base/time/timer-wheel.js';
+import { dueNowMs } from '../../base/time/cautious-time.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import { isSchema } from '../../cluster/rpc/contract.js';

@@ -1,9 +1,9 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after, type MonotonicMs } from '../../core/clock.js';
-import { ClusterError, withoutCode } from '../../core/errors.js';
-import { isThenable } from '../../core/thenable.js';
-import type { WheelEntry } from '../../core/time/timer-wheel.js';
-import { dueNowMs } from '../../core/time/cautious-time.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after, type MonotonicMs } from '../../base/clock.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
+import { isThenable } from '../../base/thenable.js';
+import type { WheelEntry } from '../../base/time/timer-wheel.js';
+import { dueNowMs } from '../../base/time/cautious-time.js';
 import { noTexts, withMeta } from '../../cluster/rpc/context-meta.js';
 import type { WorkLimit } from '../../cluster/rpc/open-context.js';
 import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.js';

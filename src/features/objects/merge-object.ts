@@ -1,6 +1,6 @@
-import { sameBytes } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
-import { topicSegment } from '../../core/topic.js';
+import { sameBytes } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { topicSegment } from '../../base/topic.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { RecordSide } from '../../state/placement/api.js';
 import type { TypeContext } from './type-context.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { KeyedObject, ObjectSchedule } from './api.js';
 import type { ObjectRecord, PlannedCall } from './object-wire.js';
 import { planCall, withCall, withoutCall } from './planned-calls.js';

@@ -1,9 +1,9 @@
 import { rejectAt } from '../../cluster/rpc/calling/caller-stack.js';
-import { AbortListener } from '../../core/abort-listener.js';
-import { CancelSource } from '../../core/cancel.js';
-import { type ErrorOrigin, toReceivedError } from '../../core/error-body.js';
-import { ClusterError, withoutCode } from '../../core/errors.js';
-import { checkFlag, checkNumber, checkOptionNames } from '../../core/option-checks.js';
+import { AbortListener } from '../../base/abort-listener.js';
+import { CancelSource } from '../../base/cancel.js';
+import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
+import { checkFlag, checkNumber, checkOptionNames } from '../../base/option-checks.js';
 import type { ObjectCallOptions, ObjectType } from './api.js';
 import { findMissingMethod } from '../../state/placement/api/missing-method.js';
 import type { KeyCall, KeyPlacement, PlacedRole } from '../../state/placement/api.js';

@@ -10,11 +10,11 @@
  *
  * The `meta` of all reminders is the input of one more reminder, which has no method and is never due. So earlier releases read the record, and keep it.
  */
-import { BytePool } from '../../core/byte-pool.js';
-import { ByteReader, type ByteWriter, emptyBytes } from '../../core/bytes.js';
+import { BytePool } from '../../base/byte-pool.js';
+import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
 import { metaHeader, type Texts, toTexts } from '../../cluster/rpc/context-meta.js';
-import { ClusterError } from '../../core/errors.js';
-import { RepeatedText } from '../../core/repeated-text.js';
+import { ClusterError } from '../../base/errors.js';
+import { RepeatedText } from '../../base/repeated-text.js';
 import type { Codec } from '../../io/codec/api.js';
 import { methodLengthMax } from './define-object.js';
 

@@ -1,6 +1,6 @@
 import { call } from '../../cluster/rpc/contract.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
 import { askEach } from '../../host/operations/ask-nodes.js';
 import { data, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type GuestWork } from '../../host/commands/command.js';

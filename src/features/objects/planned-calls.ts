@@ -1,7 +1,7 @@
 /** Lists of timers or reminders, the earliest first. A change makes a new list, so that it can be undone. */
-import { ClusterError } from '../../core/errors.js';
-import { checkNumber, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
 import type { ObjectSchedule } from './api.js';
 import { methodLengthMax } from './define-object.js';
 import type { ObjectWire, PlannedCall } from './object-wire.js';

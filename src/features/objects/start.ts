@@ -1,4 +1,4 @@
-import type { ErrorOrigin } from '../../core/error-body.js';
+import type { ErrorOrigin } from '../../base/error-body.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { NodeObjects, type ObjectAddress } from './node-objects.js';
 import { ObjectWire } from './object-wire.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import type { TimerWheel } from '../../core/time/timer-wheel.js';
+import type { Clock } from '../../base/clock.js';
+import type { TimerWheel } from '../../base/time/timer-wheel.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import type { KeyedObject } from './api.js';
 import type { PlacedRole } from '../../state/placement/api.js';

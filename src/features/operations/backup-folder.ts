@@ -3,12 +3,12 @@ import { createWriteStream, existsSync } from 'node:fs';
 import { mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { ClusterError } from '../../core/errors.js';
-import { isNodeName } from '../../core/ids.js';
+import { ClusterError } from '../../base/errors.js';
+import { isNodeName } from '../../base/ids.js';
 import { type ClusterCopy, copyCluster } from './copy-cluster.js';
 import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
 import { repeatWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
-import { textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../base/text.js';
 
 /** The file of a backup with the checksum of each other file, in the format of `sha256sum`. */
 export const sumsFile = 'SHA256SUMS';

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { checkInteger } from '../../core/option-checks.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { checkInteger } from '../../base/option-checks.js';
 import type { FolderPause } from '../../io/storage/snapshot-files.js';
 import type { BackupFile, BackupRead } from './operations-contract.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { type BackupFile, operate, type OperationsCaller } from './operations-contract.js';
 
 /** What is copied, and where to. */

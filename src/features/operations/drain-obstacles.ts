@@ -1,4 +1,4 @@
-import { ClusterError, withoutCode } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
 import { askCondition } from './ask-condition.js';
 import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 

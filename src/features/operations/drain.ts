@@ -1,8 +1,8 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkInteger } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkInteger } from '../../base/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
-import { after } from '../../core/clock.js';
-import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { after } from '../../base/clock.js';
+import { endsInTime, sleep } from '../../base/time/waiting.js';
 import { findDrainObstacles, obstaclesToText } from './drain-obstacles.js';
 import { type DrainRequest, operationsContract } from './operations-contract.js';
 import { perNode } from '../../host/host-of.js';

@@ -1,4 +1,4 @@
-import { ClusterError, withoutCode } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
 import type { WeakPoint } from '../../host/concerns.js';
 
 /** The result of one check of `scalebus doctor`. */

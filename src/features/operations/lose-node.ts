@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { isNodeName } from '../../core/ids.js';
-import { optionError } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { isNodeName } from '../../base/ids.js';
+import { optionError } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { askEach } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';

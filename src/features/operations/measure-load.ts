@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { LoadResult } from './operations-contract.js';
 
 /** Work that is repeated. */

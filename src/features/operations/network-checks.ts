@@ -1,10 +1,10 @@
 import { SeedFinder } from '../../cluster/membership/seeds.js';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../core/address.js';
-import { type Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import { findIp } from '../../core/ip-range.js';
-import { readMachineMs } from '../../core/time/cautious-time.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
+import { type Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import { findIp } from '../../base/ip-range.js';
+import { readMachineMs } from '../../base/time/cautious-time.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';

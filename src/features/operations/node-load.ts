@@ -1,7 +1,7 @@
-import { onAbort } from '../../core/abort-listener.js';
-import { ClusterError } from '../../core/errors.js';
-import { checkInteger } from '../../core/option-checks.js';
-import { Pending } from '../../core/pending.js';
+import { onAbort } from '../../base/abort-listener.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkInteger } from '../../base/option-checks.js';
+import { Pending } from '../../base/pending.js';
 import type { HostNode } from '../../host/host-node.js';
 import { measureLoad } from './measure-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';

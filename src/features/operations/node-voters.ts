@@ -1,4 +1,4 @@
-import { ClusterError, withoutCode } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
 import type { HostNode } from '../../host/host-node.js';
 import type { NodeRegistry, Voters, VoterStatus } from '../../state/registry/api/voters.js';
 

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import { checkWord } from '../../core/option-checks.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { checkWord } from '../../base/option-checks.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having, list, size } from '../../config/kinds.js';

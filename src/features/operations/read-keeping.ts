@@ -1,9 +1,9 @@
-import { findAddress } from '../../core/address.js';
-import { after } from '../../core/clock.js';
+import { findAddress } from '../../base/address.js';
+import { after } from '../../base/clock.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { findOnlyZone } from '../../core/zone-spread.js';
+import { findOnlyZone } from '../../base/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';

@@ -1,6 +1,6 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { readMachineMs } from '../../core/time/cautious-time.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { readMachineMs } from '../../base/time/cautious-time.js';
 import { BackupSource } from './backup-source.js';
 import { createCommonHandlers, findStarting } from './common-handlers.js';
 import { isNextToStop } from './drain.js';

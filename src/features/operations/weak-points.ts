@@ -1,6 +1,6 @@
 import { listNames, type WeakPoint } from '../../host/concerns.js';
 import type { Copies, CopiesOption } from '../../host/copies.js';
-import { findOnlyZone } from '../../core/zone-spread.js';
+import { findOnlyZone } from '../../base/zone-spread.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
 import { hubCopyStreamStart } from '../files/api/hub-copy-streams.js';

@@ -1,6 +1,6 @@
 import type { BusSubscription } from '../../cluster/bus/api.js';
-import { errorText, readField, withoutCode } from '../../core/errors.js';
-import { findTenant, toOwnText } from '../../core/tenant-names.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import { findTenant, toOwnText } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { askEach } from '../../host/operations/ask-nodes.js';
 import type { DeviceInfo, Devices, DeviceValues } from '../devices/api.js';

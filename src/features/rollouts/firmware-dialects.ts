@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import type { DeviceHabits, Progress, Sign } from './machine/device-signs.js';
 import type { FirmwareProtocol } from './machine/rollout-head.js';

@@ -1,10 +1,10 @@
 import type { BusEvent } from '../../cluster/bus/api.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { readField } from '../../core/errors.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { busRootOf, findTenant, toOwnName } from '../../core/tenant-names.js';
-import { segmentToText, topicSegment } from '../../core/topic.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { readField } from '../../base/errors.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { busRootOf, findTenant, toOwnName } from '../../base/tenant-names.js';
+import { segmentToText, topicSegment } from '../../base/topic.js';
 import type { HostNode } from '../../host/host-node.js';
 import { findName } from '../devices/api/device-names.js';
 import { dialects, findText } from './firmware-dialects.js';

@@ -1,8 +1,8 @@
 import { selects } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { createSerializer } from '../../core/time/serializer.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { visitInTurns } from '../../base/time/turns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.js';

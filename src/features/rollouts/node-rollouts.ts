@@ -1,8 +1,8 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
-import { waitFor } from '../../core/time/waiting.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { registry } from '../../state/registry/feature.js';

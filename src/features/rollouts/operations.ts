@@ -1,5 +1,5 @@
 import { choice, fields } from '../../config/kinds.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import { flag, required } from '../../host/operations/inputs.js';

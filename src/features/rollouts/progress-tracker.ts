@@ -1,7 +1,7 @@
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { shuffle } from '../../core/random.js';
-import { retryWhile } from '../../core/time/retry.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { shuffle } from '../../base/random.js';
+import { retryWhile } from '../../base/time/retry.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { refToName } from '../devices/api/device-names.js';

@@ -1,4 +1,4 @@
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 import { storedBytesOf } from './machine/device-rows.js';
 
 /** The devices that rollouts can have together, because the leader and the registry keep them in memory. */

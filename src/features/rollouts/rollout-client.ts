@@ -1,6 +1,6 @@
-import { closableGenerator, readUntil } from '../../core/closable-items.js';
-import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { closableGenerator, readUntil } from '../../base/closable-items.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../core/errors.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { toOwnName } from '../../core/tenant-names.js';
-import { createYield } from '../../core/time/turns.js';
-import { sleep, waitUntil } from '../../core/time/waiting.js';
+import { ClusterError } from '../../base/errors.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { toOwnName } from '../../base/tenant-names.js';
+import { createYield } from '../../base/time/turns.js';
+import { sleep, waitUntil } from '../../base/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { RegistryLock } from '../../state/registry/api.js';
 import { registry } from '../../state/registry/feature.js';

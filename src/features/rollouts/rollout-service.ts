@@ -3,12 +3,12 @@ import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-typ
 import type { Resolved } from '../../config/field.js';
 import { choice, count, fields, list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError, mayHaveRun } from '../../core/errors.js';
-import { isFailover } from '../../core/failures.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { retryPauseMs } from '../../core/time/retry.js';
-import { sleep, waitUntil } from '../../core/time/waiting.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError, mayHaveRun } from '../../base/errors.js';
+import { isFailover } from '../../base/failures.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { retryPauseMs } from '../../base/time/retry.js';
+import { sleep, waitUntil } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';

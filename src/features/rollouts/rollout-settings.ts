@@ -1,7 +1,7 @@
 import { readDocument } from '../../config/read.js';
-import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { findTenant, toClusterName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { findTenant, toClusterName } from '../../base/tenant-names.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import { toName } from '../devices/api/device-names.js';

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type { Registry, RegistryLock } from '../../state/registry/api.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { DeviceRows, StoredRow } from './machine/device-rows.js';

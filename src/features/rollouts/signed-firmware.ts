@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { errorText, readField, withoutCode } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import type { Clock } from '../../base/clock.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import type { Files, SignedFile } from '../files/api.js';
 import { dialects } from './firmware-dialects.js';

@@ -1,4 +1,4 @@
-import { findOwnName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
 import { readName } from '../../host/operations/tenant-call.js';
 import type { RolloutDevicePage, RolloutStatus } from './api.js';
 import type { AboutRollout, InScope } from './wires.js';

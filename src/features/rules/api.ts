@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
 import type { RuleServices } from './api/rule-services.js';

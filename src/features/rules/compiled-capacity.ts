@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { type HeapPool, HeapShare } from './fields/rule-weight.js';
 

@@ -1,4 +1,4 @@
-import { copyText } from '../../core/text.js';
+import { copyText } from '../../base/text.js';
 import type { RuleMessage } from './api.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';

@@ -1,9 +1,9 @@
 import type { PublishOptions } from '../../cluster/bus/api.js';
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import type { Live, LiveList } from '../../core/collections/live-list.js';
-import { ClusterError } from '../../core/errors.js';
-import { isTransient } from '../../core/failures.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import type { Live, LiveList } from '../../base/collections/live-list.js';
+import { ClusterError } from '../../base/errors.js';
+import { isTransient } from '../../base/failures.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
 import { isAtLimit } from '../../state/streams/api/engine.js';

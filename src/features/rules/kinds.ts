@@ -1,9 +1,9 @@
-import { must } from '../../core/assert.js';
-import { base64ToBytes } from '../../core/base64.js';
+import { must } from '../../base/assert.js';
+import { base64ToBytes } from '../../base/base64.js';
 import type { WallClock } from '../../expression/api.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { finishNow, finishWithPauses, type Sliced } from '../../core/time/slices.js';
-import { createYield } from '../../core/time/turns.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { finishNow, finishWithPauses, type Sliced } from '../../base/time/slices.js';
+import { createYield } from '../../base/time/turns.js';
 import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
@@ -34,7 +34,7 @@ import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { namesTenant } from '../../state/resources/api/open-document.js';
 import { isAllowedOrigin } from './cluster/tenant-rules.js';
 import type { SecretSource, TenantReach } from './fields/file-field.js';
-import { toClusterName } from '../../core/tenant-names.js';
+import { toClusterName } from '../../base/tenant-names.js';
 import { withYaml } from '../../config/yaml.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import { callback, code, count, fields, list, map, text } from '../../config/kinds.js';
 import { read as readFields } from '../../config/read.js';
 import { decodeTextFile } from '../../config/text-file.js';

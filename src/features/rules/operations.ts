@@ -1,8 +1,8 @@
 import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
 import { follow, nodesOf, requireService } from '../../host/operations/ask-nodes.js';
 import { Live, toMessage } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';

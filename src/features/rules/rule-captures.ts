@@ -1,4 +1,4 @@
-import { segmentToText, type TopicPattern } from '../../core/topic.js';
+import { segmentToText, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 
 /** Gives the captures of an event unescaped, in a new object. */

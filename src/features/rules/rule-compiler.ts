@@ -1,6 +1,6 @@
 import type { WallClock } from '../../expression/api.js';
-import { ClusterError } from '../../core/errors.js';
-import { finishNow, type Sliced } from '../../core/time/slices.js';
+import { ClusterError } from '../../base/errors.js';
+import { finishNow, type Sliced } from '../../base/time/slices.js';
 import type { RuleExtensions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
 import type { RuleFault } from './rule-fault.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** A mistake in a rule file, with its position. Lines and columns begin at 1, as in editors. */
 export interface RuleFault {

@@ -1,7 +1,7 @@
 import type { ParsedNode } from 'yaml';
 import { findYamlHabit } from '../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
-import type { Sliced } from '../../core/time/slices.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { ReportFault } from '../../expression/api.js';
 import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { findMissingField } from '../../expression/missing-fields.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';

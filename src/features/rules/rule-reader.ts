@@ -1,9 +1,9 @@
 import { findCommentsEnd } from '../../config/yaml-comments.js';
 import { countPatterns, patternsAdvice, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { expectedOf } from '../../config/faults.js';
-import { ClusterError } from '../../core/errors.js';
-import { joinSteps, type Sliced } from '../../core/time/slices.js';
-import { countPatternSegments, measurePattern, parsePattern, type TopicPattern } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { joinSteps, type Sliced } from '../../base/time/slices.js';
+import { countPatternSegments, measurePattern, parsePattern, type TopicPattern } from '../../base/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
@@ -31,8 +31,8 @@ import type { TotalPlan } from './machine/rule-plan.js';
 import { RuleWeight } from './fields/rule-weight.js';
 import { type FactsPlan, FactsReader } from './facts/read-facts.js';
 import { ruleFields } from './options.js';
-import { tenantSegmentsMax } from '../../core/limits.js';
-import { toClusterName } from '../../core/tenant-names.js';
+import { tenantSegmentsMax } from '../../base/limits.js';
+import { toClusterName } from '../../base/tenant-names.js';
 
 /** A rule that has been read and checked completely. */
 export interface CompiledRule extends RuleMemory {

@@ -1,9 +1,9 @@
 import { read } from '../../config/read.js';
-import { assert } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Startable } from '../../core/life-cycle.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { assert } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Startable } from '../../base/life-cycle.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FoundLag } from '../../host/lags.js';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';
 import type { CompiledRule } from './rule-reader.js';

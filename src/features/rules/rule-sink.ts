@@ -1,8 +1,8 @@
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
 import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { ClusterError } from '../../core/errors.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Claim, KeptEvent, SinkRole } from '../../state/sinks/api.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleSinks } from './runner-options.js';

@@ -1,7 +1,7 @@
 import type { Given, Resolved } from '../../config/field.js';
 import { count, duration, fields } from '../../config/kinds.js';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
 import type { RuleServices } from './api/rule-services.js';

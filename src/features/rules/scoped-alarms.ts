@@ -1,6 +1,6 @@
 import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { hasAlarm } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import { eachPage } from '../../host/operations/paging.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';

@@ -1,9 +1,9 @@
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
-import type { CancelToken } from '../../core/cancel.js';
-import { after, type Clock, setSharedTimer } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { toClusterName } from '../../core/tenant-names.js';
-import { perClock } from '../../core/time/per-clock.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { after, type Clock, setSharedTimer } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { toClusterName } from '../../base/tenant-names.js';
+import { perClock } from '../../base/time/per-clock.js';
 import type { Concern } from '../../host/concerns.js';
 import { awaitTurnToGiveUp, stuckAfterMs } from './quota/stuck-work.js';
 

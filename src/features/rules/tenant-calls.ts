@@ -1,4 +1,4 @@
-import { findOwnName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
 import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-answers.js';

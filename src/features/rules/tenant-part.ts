@@ -1,6 +1,6 @@
-import { findTenant } from '../../core/tenant-names.js';
-import { bytesToText } from '../../core/text.js';
-import { within } from '../../core/time/waiting.js';
+import { findTenant } from '../../base/tenant-names.js';
+import { bytesToText } from '../../base/text.js';
+import { within } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
 import { searchRoles } from '../../state/placement/api/role-remains.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Collection, RecordWrite } from './collection.js';
 import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
 

@@ -1,10 +1,10 @@
 import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { inSubscriberContext } from '../../cluster/rpc/emit-in.js';
-import { CancelSource } from '../../core/cancel.js';
-import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
-import { checkJson, checkName } from '../../core/stored-values.js';
-import { topicSegment } from '../../core/topic.js';
+import { CancelSource } from '../../base/cancel.js';
+import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
+import { checkJson, checkName } from '../../base/stored-values.js';
+import { topicSegment } from '../../base/topic.js';
 import type { SharedWriteOptions } from './api.js';
 import type { Replica, ReplicaChange } from './replica.js';
 import type { SharedClient } from './shared-client.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { RecordChange } from '../../state/placement/api.js';
 import { recordToBytes, type SharedRecord } from './shared-record.js';
 import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wire.js';

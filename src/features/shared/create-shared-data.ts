@@ -1,5 +1,5 @@
-import { CancelSource } from '../../core/cancel.js';
-import { checkInteger } from '../../core/option-checks.js';
+import { CancelSource } from '../../base/cancel.js';
+import { checkInteger } from '../../base/option-checks.js';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.js';
 import { CollectionHandle, valueToText } from './collection-handle.js';
 import type { SharedClient } from './shared-client.js';

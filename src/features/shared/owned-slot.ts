@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after, type Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import { textToBytes } from '../../core/text.js';
-import { cautiousMs } from '../../core/time/cautious-time.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { textToBytes } from '../../base/text.js';
+import { cautiousMs } from '../../base/time/cautious-time.js';
 import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
 import { deleteSome, operations, type Outcome } from './changes.js';

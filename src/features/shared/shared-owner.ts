@@ -1,4 +1,4 @@
-import { Ticker } from '../../core/time/ticker.js';
+import { Ticker } from '../../base/time/ticker.js';
 import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
 import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
 import { mergeRecords } from './shared-record.js';

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { RecordSide } from '../../state/placement/api.js';
 import { valueBytesMax } from './shared-wire.js';
 

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** The role in placement. */
 export const roleName = '$shared';

@@ -1,4 +1,4 @@
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { wiresOf } from '../../host/operations/wire.js';

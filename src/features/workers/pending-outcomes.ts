@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { SettledTask } from './api.js';
 
 /** Any answer can get lost, so entries stay until newer ones replace them. A worker whose entry is forgotten hears `lost`. */

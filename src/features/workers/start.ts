@@ -1,8 +1,8 @@
 import { weighPatterns } from '../../cluster/access/pattern-size.js';
-import { ClusterError } from '../../core/errors.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
-import { Listeners } from '../../core/listeners.js';
-import { waitUntil } from '../../core/time/waiting.js';
+import { ClusterError } from '../../base/errors.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
+import { Listeners } from '../../base/listeners.js';
+import { waitUntil } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { usageOf } from '../../host/node-usage.js';
 import { Live } from '../../host/operations/live.js';

@@ -1,8 +1,8 @@
 import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { isRecord } from '../../config/faults.js';
 import { toCamelCase } from '../../config/similar-names.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { parsePattern } from '../../core/topic.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { parsePattern } from '../../base/topic.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import type { Take } from './options.js';
 

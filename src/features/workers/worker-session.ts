@@ -1,10 +1,10 @@
-import { onAbort } from '../../core/abort-listener.js';
-import type { CancelToken } from '../../core/cancel.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { onAbort } from '../../base/abort-listener.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { endsInTime, sleep } from '../../base/time/waiting.js';
 import { errorToBody, toMessage, toMessageEnds } from '../../host/operations/live.js';
 import { writeJsonToSend } from '../../io/codec/json-writer.js';
 import type { Metrics } from '../../io/metrics/api.js';

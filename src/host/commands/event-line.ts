@@ -1,6 +1,6 @@
 import pc from 'picocolors';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
-import { toJson } from '../../core/plain-json.js';
+import { toJson } from '../../base/plain-json.js';
 
 /** One event for a person: topic, value, publisher. */
 export function eventToLine(event: BusEvent): string {

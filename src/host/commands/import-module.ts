@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** Imports a module of the user, and imports it again for each new `version`. Rejects with `invalid-options`. */
 export async function importModule(file: string, version?: string): Promise<object> {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** Reads `NAME=VALUE` texts. Throws `invalid-options` for another text; `what` says what a pair is. */
 export function readPairs(texts: readonly string[], what: string): Readonly<Record<string, string>> {

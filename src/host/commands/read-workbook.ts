@@ -1,9 +1,9 @@
 import type { Sheet } from 'read-excel-file/universal';
 import { badCellMark } from '../../config/table-text.js';
-import { isDate } from '../../core/data.js';
-import { timeToText } from '../../core/date-text.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { isDate } from '../../base/data.js';
+import { timeToText } from '../../base/date-text.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 
 /** What a person says about a workbook. */
 export interface WorkbookOptions {

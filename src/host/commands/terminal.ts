@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 
 /** The terminal of a command. Tests pass their own. */
 export interface Terminal {

@@ -1,4 +1,4 @@
-import { parseExactJson } from '../../core/parse-json.js';
+import { parseExactJson } from '../../base/parse-json.js';
 
 /**
  * Reads a value given on the command line: JSON if it is valid JSON, otherwise the text itself, as in `scalebus pub /greeting hello`. A text that

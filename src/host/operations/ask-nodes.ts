@@ -1,5 +1,5 @@
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.js';
 
 /** A node that has not answered. */

@@ -1,6 +1,6 @@
 import { isRecord } from '../../config/faults.js';
-import { readField } from '../../core/errors.js';
-import { toJson } from '../../core/plain-json.js';
+import { readField } from '../../base/errors.js';
+import { toJson } from '../../base/plain-json.js';
 
 /** A field of the input that says what is changed, or `at` for the node that a guest calls. A switch comes with its words for true and false. */
 export type SubjectField<Name extends string = string> = Name | readonly [Name, string, string];

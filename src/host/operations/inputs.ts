@@ -1,7 +1,7 @@
 import type { Field, Given, Presence, PresenceIn, Resolved } from '../../config/field.js';
 import { boolean, converted, count, data, either, list, text } from '../../config/kinds.js';
 import { findDurationMs } from '../../config/units.js';
-import { textToTime, timeFromNow } from '../../core/date-text.js';
+import { textToTime, timeFromNow } from '../../base/date-text.js';
 import { readPairs } from '../commands/read-pairs.js';
 import { isRecord } from '../../config/faults.js';
 

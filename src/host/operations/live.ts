@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import { findDataFault } from '../../core/data.js';
-import { ClusterError, withoutCode } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import { findDataFault } from '../../base/data.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
 import { type JsonEnds, writeJsonToSend } from '../../io/codec/json-writer.js';
-import { toJson } from '../../core/plain-json.js';
-import { sleep } from '../../core/time/waiting.js';
+import { toJson } from '../../base/plain-json.js';
+import { sleep } from '../../base/time/waiting.js';
 
 /** Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events. */
 export type SendEvents = (send: (text: string | Uint8Array) => boolean, end: CancelToken) => Promise<void>;

@@ -3,7 +3,7 @@ import type { Principal, Right } from '../../cluster/access/principal.js';
 import type { Usage } from '../../cluster/access/usage.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
 
 /** Who asks: a user of the console, or the user of a shell. */

@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import { writeJson } from '../../io/codec/json-writer.js';
-import { toJson } from '../../core/plain-json.js';
+import { toJson } from '../../base/plain-json.js';
 import { optional, whole } from './inputs.js';
 
 /** A part of a long list. */

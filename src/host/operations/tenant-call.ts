@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { toClusterName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { toClusterName } from '../../base/tenant-names.js';
 
 /** How the method of an operation is called for a tenant. Every call of it passes here, over HTTP and from a command. */
 export interface TenantCall<Input, Output> {

@@ -7,7 +7,7 @@ import {
   defineService,
   type ServiceContract,
 } from '../../cluster/rpc/contract.js';
-import type { ErrorCode } from '../../core/errors.js';
+import type { ErrorCode } from '../../base/errors.js';
 
 /** A service that nodes offer to consoles, to the command line and to each other. */
 export interface BuiltInService<Name extends string = string> {

@@ -2,9 +2,9 @@
  * An instance of a registered class travels in an envelope: `new Set(['scalebus.class', [name, data]])`. Every release can read, store and
  * forward a set. No JSON can forge one, and no fast path reads one, so other values pay nothing for the search.
  */
-import { isPlainObject } from '../../core/data.js';
-import type { Logger } from '../../core/logger.js';
-import { textToBytes } from '../../core/text.js';
+import { isPlainObject } from '../../base/data.js';
+import type { Logger } from '../../base/logger.js';
+import { textToBytes } from '../../base/text.js';
 import { decodeInstance, encodeInstance, findClassOf } from './register-class.js';
 
 /** Hears the name of a received class that this process has not registered. */

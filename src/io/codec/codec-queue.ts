@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { perClock } from '../../core/time/per-clock.js';
-import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { perClock } from '../../base/time/per-clock.js';
+import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { isHeavy } from './known-bytes.js';
 

@@ -6,9 +6,9 @@ import {
   notData,
   type Replacer,
   toOwnData,
-} from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+} from '../../base/data.js';
+import { ClusterError } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
 import { unwrapInstances, wrapInstance } from './class-envelope.js';
 import { encodeInstance } from './register-class.js';
 

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../core/errors.js';
-import { findJsonFault } from '../../core/json-data.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { ClusterError } from '../../base/errors.js';
+import { findJsonFault } from '../../base/json-data.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { dataError, malformed, toEncodable } from './data-codec.js';
 import { toJsonBytesInSlices } from './json-writer.js';
-import { losesDigits, parseExactJson } from '../../core/parse-json.js';
-import { toJson } from '../../core/plain-json.js';
+import { losesDigits, parseExactJson } from '../../base/parse-json.js';
+import { toJson } from '../../base/plain-json.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
 export const jsonCodec: Codec = {

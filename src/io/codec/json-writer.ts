@@ -1,8 +1,8 @@
-import { bytesToBase64 } from '../../core/base64.js';
-import type { Clock } from '../../core/clock.js';
-import { isPlainObject } from '../../core/data.js';
-import { stringify, toJson } from '../../core/plain-json.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { bytesToBase64 } from '../../base/base64.js';
+import type { Clock } from '../../base/clock.js';
+import { isPlainObject } from '../../base/data.js';
+import { stringify, toJson } from '../../base/plain-json.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
 import { eachPiece, TextBytes } from './text-bytes.js';
 import { wasWide } from './wide-objects.js';

@@ -1,6 +1,6 @@
-import { dataDepthMax, isData } from '../../core/data.js';
-import { toLiveBytes } from '../../core/heap-bytes.js';
-import { finishNow, type Sliced } from '../../core/time/slices.js';
+import { dataDepthMax, isData } from '../../base/data.js';
+import { toLiveBytes } from '../../base/heap-bytes.js';
+import { finishNow, type Sliced } from '../../base/time/slices.js';
 import { isSelfContained } from './msgpack-forms.js';
 import { packInSlices } from './sliced-writer.js';
 import { ValueSnapshot } from './value-snapshot.js';

@@ -1,6 +1,6 @@
-import type { ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Sliced } from '../../core/time/slices.js';
+import type { ByteWriter } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 
 /**

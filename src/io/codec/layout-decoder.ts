@@ -1,5 +1,5 @@
-import { emptyBytes, keptBytesMax } from '../../core/bytes.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { generate } from './generate.js';
 import { LeafReader } from './leaf-reader.js';

@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { bytesToText } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { bytesToText } from '../../base/text.js';
 
 /** Texts up to this length are built without a call of the decoder, which costs more than they do. */
 const shortTextMax = 24;

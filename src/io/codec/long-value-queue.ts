@@ -1,8 +1,8 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import { HeldWorks } from '../../core/time/held-works.js';
-import type { Sliced } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import { HeldWorks } from '../../base/time/held-works.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { rememberBytes } from './known-bytes.js';
 import { inlineByte, plainByte } from './msgpack-forms.js';

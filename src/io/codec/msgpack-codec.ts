@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr';
-import { countCheckedMaps, hasMap } from '../../core/data.js';
-import type { Logger } from '../../core/logger.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { countCheckedMaps, hasMap } from '../../base/data.js';
+import type { Logger } from '../../base/logger.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.js';
 import { malformed, toPackable } from './data-codec.js';

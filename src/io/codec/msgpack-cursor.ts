@@ -1,4 +1,4 @@
-import { bytesToText } from '../../core/text.js';
+import { bytesToText } from '../../base/text.js';
 import { malformed } from './data-codec.js';
 import { type TokenLayout, tokenToLayout } from './msgpack-scan.js';
 

@@ -1,6 +1,6 @@
 import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
-import { type ByteWriter, keptBytesMax } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { type ByteWriter, keptBytesMax } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Codec } from './api.js';
 import { malformed } from './data-codec.js';
 import type { OnUnknownClass } from './class-envelope.js';

@@ -1,9 +1,9 @@
 import { Packr } from 'msgpackr';
-import { ByteReader, ByteWriter, keptBytesMax } from '../../core/bytes.js';
-import { type CheckWide, isData } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
-import { isWellFormed } from '../../core/text.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { ByteReader, ByteWriter, keptBytesMax } from '../../base/bytes.js';
+import { type CheckWide, isData } from '../../base/data.js';
+import { ClusterError } from '../../base/errors.js';
+import { isWellFormed } from '../../base/text.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
 import { unwrapInstances } from './class-envelope.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';

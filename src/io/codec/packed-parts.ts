@@ -1,4 +1,4 @@
-import { finishNow } from '../../core/time/slices.js';
+import { finishNow } from '../../base/time/slices.js';
 import { type PackedPart, packInSlices } from './sliced-writer.js';
 
 const parts = new WeakMap<object, PackedPart>();

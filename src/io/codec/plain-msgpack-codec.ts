@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr';
-import { isMap, isSet } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { isMap, isSet } from '../../base/data.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Sliced } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { malformed, toEncodable } from './data-codec.js';
 import { leaveLong, packBare, unpack } from './msgpack-forms.js';

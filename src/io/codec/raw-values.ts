@@ -1,4 +1,4 @@
-import type { ByteWriter } from '../../core/bytes.js';
+import type { ByteWriter } from '../../base/bytes.js';
 import { gcTrigger } from './gc-trigger.js';
 import { plainByte } from './msgpack-forms.js';
 

@@ -1,4 +1,4 @@
-import { dataDepthMax } from '../../core/data.js';
+import { dataDepthMax } from '../../base/data.js';
 import { generate } from './generate.js';
 import { FastPathGate } from './fast-path-gate.js';
 

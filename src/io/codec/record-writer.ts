@@ -1,6 +1,6 @@
-import { type ByteWriter, emptyBytes, keptBytesMax } from '../../core/bytes.js';
-import { dataDepthMax } from '../../core/data.js';
-import { textInto } from '../../core/text.js';
+import { type ByteWriter, emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import { dataDepthMax } from '../../base/data.js';
+import { textInto } from '../../base/text.js';
 import { sharedByte } from './msgpack-forms.js';
 import { FastPathGate } from './fast-path-gate.js';
 

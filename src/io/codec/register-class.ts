@@ -1,8 +1,8 @@
-import { isData, isPlainObject, notData } from '../../core/data.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import { hasToJson, instanceToData } from '../../core/instances.js';
-import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../core/option-checks.js';
-import { setJsonEncoder } from '../../core/plain-json.js';
+import { isData, isPlainObject, notData } from '../../base/data.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { hasToJson, instanceToData } from '../../base/instances.js';
+import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../base/option-checks.js';
+import { setJsonEncoder } from '../../base/plain-json.js';
 import type { PlainData } from './plain-data-type.js';
 
 /** How the instances of a registered class are converted. */

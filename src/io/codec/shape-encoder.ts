@@ -1,5 +1,5 @@
-import { ByteWriter, emptyBytes, keptBytesMax } from '../../core/bytes.js';
-import { isData } from '../../core/data.js';
+import { ByteWriter, emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import { isData } from '../../base/data.js';
 import { checkWidth } from './data-codec.js';
 import { generate } from './generate.js';
 import { layoutOf, type LeafKind, type ObjectShape, runTextMax, tailText } from './shape.js';

@@ -1,5 +1,5 @@
-import { type ByteReader, ByteWriter } from '../../core/bytes.js';
-import { isWellFormed } from '../../core/text.js';
+import { type ByteReader, ByteWriter } from '../../base/bytes.js';
+import { isWellFormed } from '../../base/text.js';
 
 /**
  * The shape of a plain object: its keys in order, and the type of the value of each. Nested plain objects are part of the shape, so that

@@ -1,7 +1,7 @@
-import { createNumberList, numberListMin } from '../../core/collections/number-list.js';
-import { dataDepthMax } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { createNumberList, numberListMin } from '../../base/collections/number-list.js';
+import { dataDepthMax } from '../../base/data.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { type OnUnknownClass, unwrapSet } from './class-envelope.js';
 import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';

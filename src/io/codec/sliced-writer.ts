@@ -1,8 +1,8 @@
 import { Packr } from 'msgpackr';
-import { ByteWriter } from '../../core/bytes.js';
-import { isData, isPlainObject } from '../../core/data.js';
-import { textInto } from '../../core/text.js';
-import { countSteps, type Sliced } from '../../core/time/slices.js';
+import { ByteWriter } from '../../base/bytes.js';
+import { isData, isPlainObject } from '../../base/data.js';
+import { textInto } from '../../base/text.js';
+import { countSteps, type Sliced } from '../../base/time/slices.js';
 import { wrapInstance } from './class-envelope.js';
 import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
 import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';

@@ -1,6 +1,6 @@
-import { isNumberList } from '../../core/collections/number-list.js';
-import { isData, isDate } from '../../core/data.js';
-import { countSteps, type Sliced } from '../../core/time/slices.js';
+import { isNumberList } from '../../base/collections/number-list.js';
+import { isData, isDate } from '../../base/data.js';
+import { countSteps, type Sliced } from '../../base/time/slices.js';
 
 /** A step is one part. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;

@@ -1,7 +1,7 @@
 /** Which proxy a request takes. */
-import { type Address, findAddress, isLoopbackHost } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
-import { findIp, findIpRange, isInRange } from '../../core/ip-range.js';
+import { type Address, findAddress, isLoopbackHost } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
+import { findIp, findIpRange, isInRange } from '../../base/ip-range.js';
 
 /** A forward proxy for HTTP. */
 export interface HttpProxy extends Address {

@@ -3,8 +3,8 @@ import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { callbackify } from 'node:util';
-import { type Address, addressToText } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 import { findSystemCode } from '../transport/transport-errors.js';
 import type { HttpProxy } from './find-proxy.js';
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { TurnBudget } from '../../core/time/turn-budget.js';
+import type { TurnBudget } from '../../base/time/turn-budget.js';
 
 /**
  * Makes the next answer on this socket wait for its turn. Node.js alone parses all answers in the turn in which it finds them, and a server that comes

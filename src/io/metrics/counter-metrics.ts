@@ -1,4 +1,4 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
 import type { MetricLabels, Metrics } from './api.js';
 import { keepUpdated } from './metric-updates.js';
 

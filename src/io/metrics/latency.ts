@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { Histogram } from './api.js';
 
 /** In each window, this many operations are all timed. */

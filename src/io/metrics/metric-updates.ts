@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { onGrid } from '../../core/time/grid.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import type { Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { onGrid } from '../../base/time/grid.js';
+import { visitInTurns } from '../../base/time/turns.js';
 import type { Metrics } from './api.js';
 import { noMetrics } from './no-metrics.js';
 

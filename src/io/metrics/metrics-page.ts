@@ -1,12 +1,12 @@
-import { buildCommit } from '../../core/build-commit.js';
-import type { Clock } from '../../core/clock.js';
-import { textToBytes, utf8Length } from '../../core/text.js';
-import { packageVersion } from '../../core/version.js';
+import { buildCommit } from '../../base/build-commit.js';
+import type { Clock } from '../../base/clock.js';
+import { textToBytes, utf8Length } from '../../base/text.js';
+import { packageVersion } from '../../base/version.js';
 import type { Metrics } from './api.js';
 import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
 import { updatesOf } from './metric-updates.js';
 import { isUnlimited, ProcessMetrics } from './process-metrics.js';
-import { shareTurns, type VisitInTurns, visitInTurns } from '../../core/time/turns.js';
+import { shareTurns, type VisitInTurns, visitInTurns } from '../../base/time/turns.js';
 import { readProcessUsage } from './process-usage.js';
 import { usageMetrics } from './usage-metrics.js';
 

@@ -1,5 +1,5 @@
-import { assert } from '../../core/assert.js';
-import { utf8Length } from '../../core/text.js';
+import { assert } from '../../base/assert.js';
+import { utf8Length } from '../../base/text.js';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.js';
 import { updateOnRead, updatesOf } from './metric-updates.js';
 import {

@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { MetricLabels, Metrics } from './api.js';
 
 /** Passes counts to the metrics of a program. What they throw is logged and disturbs no event or call. */

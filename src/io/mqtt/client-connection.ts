@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import { Alarm } from '../../core/time/alarm.js';
+import type { Clock } from '../../base/clock.js';
+import { Alarm } from '../../base/time/alarm.js';
 import type { Connection, ConnectionHandlers } from '../transport/connections.js';
 import { type ClientEffects, type ClientLimits, ClientMachine } from './machine/client/client-machine.js';
 import type { ClientLogin } from './machine/client/client-packets.js';

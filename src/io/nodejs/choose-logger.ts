@@ -1,5 +1,5 @@
 import { code, either, withMethods } from '../../config/kinds.js';
-import { errorText, isError, readField } from '../../core/errors.js';
+import { errorText, isError, readField } from '../../base/errors.js';
 import {
   completeLogger,
   createLogger,
@@ -8,7 +8,7 @@ import {
   type Logger,
   type LogLevel,
   silentLogger,
-} from '../../core/logger.js';
+} from '../../base/logger.js';
 import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine, noticeToText } from './repeat-limit-logger.js';
 import { NodeClock } from './node-clock.js';
 

@@ -3,8 +3,8 @@ import { mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/p
 import { createConnection, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterError } from '../../core/errors.js';
-import { utf8Length } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { utf8Length } from '../../base/text.js';
 
 /**
  * Makes a folder one process's own.

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isNodeName } from '../../core/ids.js';
+import { isNodeName } from '../../base/ids.js';
 import { type FolderSign, signFiles, textToSign } from '../storage/machine/folder-sign.js';
 
 /** The name of the node that has last used a data folder. It is read at once, because a node has its name before it starts. */

@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import { errorText, isError } from '../../core/errors.js';
-import { isStackLeftOut } from '../../core/handler-bugs.js';
-import { cutForLog, escapeControls } from '../../core/log-text.js';
-import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../core/logger.js';
-import { checkOptionNames, checkWord } from '../../core/option-checks.js';
+import type { Clock } from '../../base/clock.js';
+import { errorText, isError } from '../../base/errors.js';
+import { isStackLeftOut } from '../../base/handler-bugs.js';
+import { cutForLog, escapeControls } from '../../base/log-text.js';
+import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.js';
+import { checkOptionNames, checkWord } from '../../base/option-checks.js';
 import { NodeClock } from './node-clock.js';
 
 /** Options of `JsonLogger`. */

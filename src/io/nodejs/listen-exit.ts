@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
 
 const listeners = new Listeners<void>();
 const tell = (): void => listeners.tell();

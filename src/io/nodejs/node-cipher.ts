@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, randomFillSync } from 'node:crypto';
-import { assert } from '../../core/assert.js';
-import type { Cipher } from '../../core/secrets.js';
+import { assert } from '../../base/assert.js';
+import type { Cipher } from '../../base/secrets.js';
 
 /**
  * AES-256-GCM (NIST SP 800-38D) with the OpenSSL of Node. An encrypted message is the nonce (12 bytes), the cipher text and the tag (16 bytes). Nonces are

@@ -8,8 +8,8 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../core/clock.js';
-import { machineToWallMs } from '../../core/time/cautious-time.js';
+} from '../../base/clock.js';
+import { machineToWallMs } from '../../base/time/cautious-time.js';
 import { runOutside } from './async-context.js';
 
 /**

@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
 import { lockFolder } from './folder-lock.js';
 import { findSystemCode } from '../transport/transport-errors.js';

@@ -3,8 +3,8 @@ import dns from 'node:dns';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import type { HostResolver } from '../transport/host-resolver.js';
-import type { Address } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import type { Address } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** Looks up seeds and host names with the operating system's name service, its environment and its files. Caches nothing. */
 export class NodeResolver implements HostResolver {

@@ -1,5 +1,5 @@
 import { scrypt, type ScryptOptions, scryptSync } from 'node:crypto';
-import type { Scrypt, ScryptCost } from '../../core/secrets.js';
+import type { Scrypt, ScryptCost } from '../../base/secrets.js';
 
 /** scrypt on the thread pool of Node. */
 export const nodeScrypt: Scrypt = (password, salt, cost) =>

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../core/errors.js';
-import { hasHeavierParts, weighInSlices } from '../../core/json-size.js';
-import { findAccountValueHeapMax } from '../../core/limits.js';
-import { parseJson } from '../../core/parse-json.js';
-import { parseExactJsonInSlices } from '../../core/sliced-json.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { ClusterError } from '../../base/errors.js';
+import { hasHeavierParts, weighInSlices } from '../../base/json-size.js';
+import { findAccountValueHeapMax } from '../../base/limits.js';
+import { parseJson } from '../../base/parse-json.js';
+import { parseExactJsonInSlices } from '../../base/sliced-json.js';
+import type { Sliced } from '../../base/time/slices.js';
 import { readHeapLimit } from './read-heap.js';
 
 /** `parseJson` for a payload that nothing has weighed. Throws `too-large` if its parts would take more of the heap than a value of an account may. */

@@ -1,6 +1,6 @@
 import { chmod, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 
 /** Folders with data are only for their owner, because they hold the keys of accounts and devices. */
 export const folderMode = 0o700;

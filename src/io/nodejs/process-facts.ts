@@ -1,5 +1,5 @@
 import { hostname, networkInterfaces, userInfo } from 'node:os';
-import type { ProcessFacts } from '../../core/process-facts.js';
+import type { ProcessFacts } from '../../base/process-facts.js';
 
 /** Facts of this process. The MAC address is from the network card with the address `host`, or else from the first card. */
 export function readProcessFacts(host: string): ProcessFacts {

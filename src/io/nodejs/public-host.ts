@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { type Address, findAddress } from '../../core/address.js';
-import type { Logger } from '../../core/logger.js';
+import { type Address, findAddress } from '../../base/address.js';
+import type { Logger } from '../../base/logger.js';
 
 /** What the choice of an address needs of the machine. */
 export interface HostSources {

@@ -1,8 +1,8 @@
 import { totalmem } from 'node:os';
 import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { readField } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { readField } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 
 type Reading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
 

@@ -1,9 +1,9 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { timeToText } from '../../core/date-text.js';
-import { errorText, isError } from '../../core/errors.js';
-import { cutForLog, escapeControls } from '../../core/log-text.js';
-import { includesLevel, type LogFields, type Logger, type LogLevel } from '../../core/logger.js';
-import { toJson as toPlainJson } from '../../core/plain-json.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { timeToText } from '../../base/date-text.js';
+import { errorText, isError } from '../../base/errors.js';
+import { cutForLog, escapeControls } from '../../base/log-text.js';
+import { includesLevel, type LogFields, type Logger, type LogLevel } from '../../base/logger.js';
+import { toJson as toPlainJson } from '../../base/plain-json.js';
 import { toLoggable } from './json-logger.js';
 
 /** A line of the log. */

@@ -1,8 +1,8 @@
 import { readFile, stat } from 'node:fs/promises';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { settleMs } from '../../core/limits.js';
-import type { Logger } from '../../core/logger.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { settleMs } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
 import { decodeTextFile } from '../../config/text-file.js';
 
 /**

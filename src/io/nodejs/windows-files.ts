@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { retryDelayMs } from '../../core/time/backoff.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
 import { findSystemCode } from '../transport/transport-errors.js';
 
 /** The first letter of the name of a device, such as `aux` or `nul.x`, and a dot at the end. */

@@ -1,4 +1,4 @@
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { ClientTls } from '../tls/tls-options.js';
 
 /** What the parameters of a database address say, in the spellings of PostgreSQL, MySQL, MariaDB and their Java drivers. */

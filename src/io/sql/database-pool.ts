@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { within } from '../../core/time/waiting.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { within } from '../../base/time/waiting.js';
 import type { ConnectionHandle } from './database-sockets.js';
 
 /** An open connection of a pool. */

@@ -1,6 +1,6 @@
 /** Reads addresses of databases. Errors never show an address, which may have a password. */
 import { parseIntoClientConfig } from 'pg-connection-string';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ClientTls } from '../tls/tls-options.js';
 import { findDatabaseKind, withoutJdbc } from './database-kind.js';
 import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';

@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import type { Connection as CallbackConnection } from 'mysql2';
 import type { Connection, ConnectionOptions, FieldPacket, RowDataPacket } from 'mysql2/promise';
-import { readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import {
   closedError,
   type DatabaseSockets,

@@ -3,10 +3,10 @@ import type { Socket } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import type { Client, ClientConfig, QueryConfig, QueryResult, QueryResultRow } from 'pg';
 import { parseIntoClientConfig } from 'pg-connection-string';
-import { must } from '../../core/assert.js';
-import { errorText, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { createSerializer } from '../../core/time/serializer.js';
+import { must } from '../../base/assert.js';
+import { errorText, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { createSerializer } from '../../base/time/serializer.js';
 import { type DatabaseSockets, type DatabaseLogin, uncheckedTls } from './database-sockets.js';
 
 /** A statement, with `$1` for its first value. */

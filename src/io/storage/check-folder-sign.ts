@@ -1,7 +1,7 @@
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { packageVersion } from '../../core/version.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { packageVersion } from '../../base/version.js';
 import type { Files } from './files.js';
 import { type FolderSign, signFiles, signToText, textToSign } from './machine/folder-sign.js';
 import { readWindow } from './read-window.js';

@@ -1,13 +1,13 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import { createSerializer } from '../../core/time/serializer.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { createSerializer } from '../../base/time/serializer.js';
 import { signFiles } from './machine/folder-sign.js';
 import type { Checksum } from './machine/layout.js';
 import { bytesToHex } from './machine/log-id.js';
 import { TargetPool } from './machine/target-pool.js';
 import type { DiskSpace, Files } from './files.js';
 import type { Metrics } from '../metrics/api.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import { checkFolderSign } from './check-folder-sign.js';
 import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.js';
 import { LogCheck } from './log-check.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import type { DiskSpace, Files } from './files.js';
 import type { StorageMetrics } from './storage-metrics.js';
 

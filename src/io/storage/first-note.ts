@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { FileEntry, Files } from './files.js';
 
 /** The folder of the log. */

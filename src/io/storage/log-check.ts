@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import type { GapBatch, Log } from './log.js';
 
 /** What the check works with. */

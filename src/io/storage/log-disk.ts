@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { OpenFile } from './files.js';
 import type { DiskFault, WriterEffects } from './machine/log-writer.js';
 import type { WriterSegment } from './machine/writer-segment.js';

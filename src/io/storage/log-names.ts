@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { bytesToText, isWellFormed, textToBytes } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { bytesToText, isWellFormed, textToBytes } from '../../base/text.js';
 
 /**
  * Names of logs as names of folders. Users name streams, so any text must work on any file system, also on one that takes `A` and `a` for the same:

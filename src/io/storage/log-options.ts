@@ -5,7 +5,7 @@ import {
   checkOptionNames,
   checkWord,
   withoutUndefined,
-} from '../../core/option-checks.js';
+} from '../../base/option-checks.js';
 import type { Durability, LogOptions, LogRetention } from './log.js';
 
 /** `LogOptions` with every default applied, and what follows from them. */

@@ -1,4 +1,4 @@
-import { assert, must } from '../../core/assert.js';
+import { assert, must } from '../../base/assert.js';
 import { batchHeaderBytes, type Checksum, segmentStart } from './machine/layout.js';
 import { readBatch } from './machine/read-batch.js';
 import { SegmentWalk } from './machine/segment-walk.js';

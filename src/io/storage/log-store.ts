@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { after, type CancelTimer } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import type { LogLoss, LogOptions, Logs } from './log.js';
 import { logFolderName, logNameOf } from './log-names.js';
 import { resolveLogOptions, type ResolvedLogOptions } from './log-options.js';

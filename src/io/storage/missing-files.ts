@@ -1,5 +1,5 @@
-import { Listeners } from '../../core/listeners.js';
-import { createSerializer } from '../../core/time/serializer.js';
+import { Listeners } from '../../base/listeners.js';
+import { createSerializer } from '../../base/time/serializer.js';
 import type { Segment } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 

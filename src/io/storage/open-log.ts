@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { type Closing, closingBytes, readClosing } from './machine/closing-mark.js';
 import { logFormatVersion, segmentStart } from './machine/layout.js';
 import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentSearch } from './machine/recovery.js';

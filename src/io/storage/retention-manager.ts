@@ -1,5 +1,5 @@
-import { cautiousMs } from '../../core/time/cautious-time.js';
-import { lagMsMax } from '../../core/time/clock-check.js';
+import { cautiousMs } from '../../base/time/cautious-time.js';
+import { lagMsMax } from '../../base/time/clock-check.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
 import type { LogHold, LogRetention } from './log.js';

@@ -1,6 +1,6 @@
-import { must } from '../../core/assert.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { must } from '../../base/assert.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.js';
 import { RecentBytes } from './machine/recent-bytes.js';
 import { SeekIndex } from './machine/seek-index.js';

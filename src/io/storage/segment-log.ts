@@ -1,6 +1,6 @@
-import { assert } from '../../core/assert.js';
-import { after, type CancelTimer } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { assert } from '../../base/assert.js';
+import { after, type CancelTimer } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
 import { type DiskFault, LogWriter } from './machine/log-writer.js';
 import { hasRecords } from './machine/record-cursor.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from './files.js';
 
 /** A file as it was at one moment. It stays readable when it is removed or replaced, and later writes go behind `bytes`. */

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { Checksum } from './machine/layout.js';
 import type { TargetPool } from './machine/target-pool.js';
 import type { Files } from './files.js';

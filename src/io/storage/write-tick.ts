@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.js';
 
 /** The timer of `WriteCoalescer`. It follows the wall clock, so all logs of a node write in one turn, and the file system can join their syncs. */

@@ -1,7 +1,7 @@
 /** The one place that reads files of certificates and keys. All failures are `invalid-options`, and name the files. */
 import { createSecureContext } from 'node:tls';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import { readFiles, WatchedFiles } from '../nodejs/watched-files.js';
 import {
   type Certificates,

@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { Connections } from '../transport/connections.js';
 import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-connections.js';
 import { type Certificates, listTlsFiles } from './tls-options.js';

@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto';
-import type { Clock } from '../../core/clock.js';
-import { textToTime } from '../../core/date-text.js';
-import { errorText, withoutCode } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import type { Clock } from '../../base/clock.js';
+import { textToTime } from '../../base/date-text.js';
+import { errorText, withoutCode } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 import { type Certificates, listTlsFiles } from './tls-options.js';
 
 /** When a certificate is valid, in milliseconds since 1970. */

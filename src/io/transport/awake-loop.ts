@@ -1,4 +1,4 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 
 /** How an `AwakeLoop` waits. */
 export interface AwakeLoopOptions {

@@ -1,4 +1,4 @@
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 
 /** A queue of bytes. It keeps references to the pushed arrays; any number of bytes can be taken at once, across several arrays. */
 export class ByteQueue {

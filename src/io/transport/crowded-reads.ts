@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import type { Clock } from '../../core/clock.js';
-import { endTurnWith, type Sliced, SliceQueue } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { endTurnWith, type Sliced, SliceQueue } from '../../base/time/slices.js';
 
 /** The part of Node.js below a socket. `reading` says whether the socket wants bytes, and this file never changes it. */
 interface ReadHandle {

@@ -1,5 +1,5 @@
-import type { Address } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import type { Address } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
 import type { DatagramHandler, DatagramSocket } from './datagrams.js';
 
 /** The gossip socket. It returns one datagram that was announced over a link, which shows `scalebus doctor` that UDP passes both ways. */

@@ -1,5 +1,5 @@
-import { isLoopbackHost } from '../../core/address.js';
-import { findIp, type IpRange, isInRange, remoteToHost } from '../../core/ip-range.js';
+import { isLoopbackHost } from '../../base/address.js';
+import { findIp, type IpRange, isInRange, remoteToHost } from '../../base/ip-range.js';
 
 /**
  * The host of a client by the header `X-Forwarded-For` of a request from the host `peer`. Each proxy adds the address that it sees at the end, so

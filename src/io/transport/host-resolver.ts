@@ -1,4 +1,4 @@
-import type { Address } from '../../core/address.js';
+import type { Address } from '../../base/address.js';
 
 /** Looks up seeds. Called for each attempt, because addresses of containers change. A rejection counts as no answer. */
 export interface HostResolver {

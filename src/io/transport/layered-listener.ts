@@ -1,10 +1,10 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Address } from '../../core/address.js';
-import type { Clock } from '../../core/clock.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Logger } from '../../core/logger.js';
+import type { Address } from '../../base/address.js';
+import type { Clock } from '../../base/clock.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
 import type { Metrics } from '../metrics/api.js';
 import { throttleEnd } from './throttled-ends.js';

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../core/clock.js';
-import { retryDelayMs } from '../../core/time/backoff.js';
+import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.js';
+import { retryDelayMs } from '../../base/time/backoff.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
 import { ByteQueue } from './byte-queue.js';
 import type { NetworkConditions } from './network-conditions.js';

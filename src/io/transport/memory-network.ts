@@ -1,5 +1,5 @@
-import { type Address, addressToText } from '../../core/address.js';
-import { after, type Clock } from '../../core/clock.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { after, type Clock } from '../../base/clock.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
 import type { Datagrams, DatagramSocket } from './datagrams.js';
 import { type Fabric, MemoryConnection } from './memory-connection.js';

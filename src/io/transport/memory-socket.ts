@@ -1,7 +1,7 @@
-import { type Address, addressToText } from '../../core/address.js';
-import { assert } from '../../core/assert.js';
-import { after } from '../../core/clock.js';
-import { datagramBytesMax } from '../../core/limits.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { assert } from '../../base/assert.js';
+import { after } from '../../base/clock.js';
+import { datagramBytesMax } from '../../base/limits.js';
 import type { DatagramHandler, DatagramSocket } from './datagrams.js';
 import type { Fabric } from './memory-connection.js';
 

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, setSharedTimer } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { HostResolver } from './host-resolver.js';
 import { findSystemCode } from './transport-errors.js';
 

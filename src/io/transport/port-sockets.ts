@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server } from 'node:net';
-import type { Address } from '../../core/address.js';
-import { readField } from '../../core/errors.js';
+import type { Address } from '../../base/address.js';
+import { readField } from '../../base/errors.js';
 
 /** With turns of 30 ms, these accept a thousand connections a second. */
 const socketCount = 32;

@@ -1,5 +1,5 @@
 import { converted, list, text } from '../../config/kinds.js';
-import { findIpRange, type IpRange } from '../../core/ip-range.js';
+import { findIpRange, type IpRange } from '../../base/ip-range.js';
 
 const proxy = converted(text(), (given) => {
   if (findIpRange(given) !== undefined) return given;

@@ -1,6 +1,6 @@
 import { isIP, SocketAddress } from 'node:net';
-import { addressToText } from '../../core/address.js';
-import { textToBytes } from '../../core/text.js';
+import { addressToText } from '../../base/address.js';
+import { textToBytes } from '../../base/text.js';
 
 /** What a load balancer sends before the bytes of a client. */
 export interface ProxyHeader {

@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { readingMsMax } from './transport-defaults.js';
 
 /** The first packets of a client cost several times as much as its CONNECT, so with less time the admitted clients would fall behind. */

@@ -1,6 +1,6 @@
 import { WebSocket } from 'ws';
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
 
 /** Over TCP, each RSocket frame begins with its length in three bytes. */

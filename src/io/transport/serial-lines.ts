@@ -1,5 +1,5 @@
 import type { SerialPort } from 'serialport';
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../base/errors.js';
 import { loadPeer } from '../nodejs/optional-peers.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
 

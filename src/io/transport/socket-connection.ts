@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
 import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';

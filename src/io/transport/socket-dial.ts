@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import type { Address } from '../../core/address.js';
-import { after, type Clock } from '../../core/clock.js';
+import type { Address } from '../../base/address.js';
+import { after, type Clock } from '../../base/clock.js';
 import type { DialFault } from './connections.js';
 import { dialError, findSystemCode, listAttemptErrors } from './transport-errors.js';
 

@@ -1,8 +1,8 @@
 import type { Server } from 'node:net';
-import type { Address } from '../../core/address.js';
-import { readField } from '../../core/errors.js';
-import type { FaultLog } from '../../core/fault-log.js';
-import { textToBytes } from '../../core/text.js';
+import type { Address } from '../../base/address.js';
+import { readField } from '../../base/errors.js';
+import type { FaultLog } from '../../base/fault-log.js';
+import { textToBytes } from '../../base/text.js';
 import type { ConnectionServer } from './connections.js';
 import type { Counter } from '../metrics/api.js';
 import { keepFileReserve, type PortUsers } from './file-reserve.js';

@@ -1,9 +1,9 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { remoteToSource } from '../../core/ip-range.js';
-import type { Logger } from '../../core/logger.js';
-import { every } from '../../core/time/every.js';
-import { whenOverdue } from '../../core/time/when-overdue.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { remoteToSource } from '../../base/ip-range.js';
+import type { Logger } from '../../base/logger.js';
+import { every } from '../../base/time/every.js';
+import { whenOverdue } from '../../base/time/when-overdue.js';
 import type { Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { transportMetrics } from './transport-metrics.js';

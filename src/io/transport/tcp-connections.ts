@@ -1,8 +1,8 @@
 import { connect, createServer, Socket, type SocketConstructorOpts } from 'node:net';
-import { type Address, addressToText } from '../../core/address.js';
-import type { Clock } from '../../core/clock.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { type Logger, silentLogger } from '../../core/logger.js';
+import { type Address, addressToText } from '../../base/address.js';
+import type { Clock } from '../../base/clock.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { type Logger, silentLogger } from '../../base/logger.js';
 import { batchAccepts } from './accept-batches.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
 import type { Counter, Metrics } from '../metrics/api.js';

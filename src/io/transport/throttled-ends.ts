@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import type { Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import { perClock } from '../../core/time/per-clock.js';
-import { TurnBudget } from '../../core/time/turn-budget.js';
+import type { Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import { perClock } from '../../base/time/per-clock.js';
+import { TurnBudget } from '../../base/time/turn-budget.js';
 
 /** Closing a socket, with all that its listeners do, takes 50 to 200 µs. */
 export const endsPerTurn = 128;

@@ -1,8 +1,8 @@
 import type { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import { remoteToSource } from '../../core/ip-range.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import { remoteToSource } from '../../base/ip-range.js';
 import { throttleEnd } from './throttled-ends.js';
 import { remoteOf } from './tcp-connections.js';
 

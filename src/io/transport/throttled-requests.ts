@@ -1,10 +1,10 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { Server as TlsServer } from 'node:tls';
-import { assert } from '../../core/assert.js';
-import type { Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import { TurnBudget } from '../../core/time/turn-budget.js';
+import { assert } from '../../base/assert.js';
+import type { Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import { TurnBudget } from '../../base/time/turn-budget.js';
 import { CrowdedReads } from './crowded-reads.js';
 
 /** Work is counted in lines. A header is one, and a chunk of a body is two. */

@@ -13,11 +13,11 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
-import { type Address, addressToText } from '../../core/address.js';
-import { after, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { type Logger, silentLogger } from '../../core/logger.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { after, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { type Logger, silentLogger } from '../../base/logger.js';
 import type {
   Connection,
   Connections,
@@ -39,7 +39,7 @@ import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tc
 import { findTlsFault } from './tls-faults.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { type Stranger, StrangerLimit } from './stranger-limit.js';
 import { transportMetrics } from './transport-metrics.js';
 

@@ -1,5 +1,5 @@
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
 import { throttleHandshakes } from './throttled-handshakes.js';
 import { toCertificate } from './tls-connections.js';

@@ -1,5 +1,5 @@
-import { type Address, addressToText } from '../../core/address.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type { DialFault } from './connections.js';
 
 /** Creates the error of a failed dial, with the fault as its `details`. */

@@ -1,11 +1,11 @@
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { type Address, findAddress } from '../../core/address.js';
-import { assert } from '../../core/assert.js';
-import type { Clock } from '../../core/clock.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { datagramBytesMax } from '../../core/limits.js';
-import { type Logger, silentLogger } from '../../core/logger.js';
+import { type Address, findAddress } from '../../base/address.js';
+import { assert } from '../../base/assert.js';
+import type { Clock } from '../../base/clock.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { datagramBytesMax } from '../../base/limits.js';
+import { type Logger, silentLogger } from '../../base/logger.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';
 import type { HostResolver } from './host-resolver.js';
 import { NameCache, type NameCacheDeps } from './name-cache.js';

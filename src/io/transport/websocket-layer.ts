@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
 import { throttleRequests } from './throttled-requests.js';
 import { ReadTimeSlice } from './read-time-slice.js';

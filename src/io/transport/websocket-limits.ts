@@ -1,8 +1,8 @@
 /** What keeps a WebSocket client from holding the event loop with frames that carry little or nothing. */
 import type { Writable } from 'node:stream';
 import type { WebSocket } from 'ws';
-import { assert } from '../../core/assert.js';
-import { readField } from '../../core/errors.js';
+import { assert } from '../../base/assert.js';
+import { readField } from '../../base/errors.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 
 /** A message may have this many fragments of any size. Beyond them, they must have `bytesLeast` on average. */

@@ -1,6 +1,6 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { perClock } from '../../core/time/per-clock.js';
-import { endTurnWith } from '../../core/time/slices.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { perClock } from '../../base/time/per-clock.js';
+import { endTurnWith } from '../../base/time/slices.js';
 
 /** Writes some bytes to one client. Returns true if it must be called again. */
 export type ClientWrite = () => boolean | void;

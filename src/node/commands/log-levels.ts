@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { GuestWork, Work } from '../../host/commands/command.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';

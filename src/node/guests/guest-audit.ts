@@ -2,10 +2,10 @@ import type { CallContext } from '../../cluster/rpc/service-types.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import { fieldToText, findAction, findSubject } from '../../host/operations/audit-rule.js';
 import { auditedMethods } from './audited-methods.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { Links } from '../../cluster/link/api.js';
 import type { GuestCall } from './guest-contract.js';
-import { findAddress } from '../../core/address.js';
+import { findAddress } from '../../base/address.js';
 
 /** Records the changes that guests make. All their calls pass the node that they are connected to, and those of consoles do not, so each is recorded once. */
 export class GuestAudit {

@@ -1,4 +1,4 @@
-import { errorText, readField } from '../../core/errors.js';
+import { errorText, readField } from '../../base/errors.js';
 
 /** The JSON Schemas that one node knows. */
 export interface NodeSchemas {

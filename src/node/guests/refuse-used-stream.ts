@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { toOwnName } from '../../core/tenant-names.js';
-import { sleep } from '../../core/time/waiting.js';
+import { ClusterError } from '../../base/errors.js';
+import { toOwnName } from '../../base/tenant-names.js';
+import { sleep } from '../../base/time/waiting.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';

@@ -1,8 +1,8 @@
 import type { TopicRate } from '../../host/commands/guest-node.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { normalizeTopic } from '../../base/topic.js';
 import { TopRows } from '../summary/top-rows.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import { visitInTurns } from '../../base/time/turns.js';
 
 /** Counting ends after this time without a question. */
 export const meterIdleMs = 5000;

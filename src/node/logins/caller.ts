@@ -2,11 +2,11 @@ import { type Access, type AdminArea, adminAreas, type FixedAccess } from '../..
 import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.js';
 import { Principal, type Right } from '../../cluster/access/principal.js';
 import type { RevokedSignal } from '../../cluster/access/revocations.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { readLoginName } from '../../core/tenant-names.js';
-import type { Clock } from '../../core/clock.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { readLoginName } from '../../base/tenant-names.js';
+import type { Clock } from '../../base/clock.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
 
 /** Who uses the console, as a login function says. */
 export interface ConsoleUser {

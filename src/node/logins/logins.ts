@@ -1,10 +1,10 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
-import { readLoginName } from '../../core/tenant-names.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
+import { readLoginName } from '../../base/tenant-names.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import { type ConsoleUser, mayUseConsole } from './caller.js';
 
 /** Finds the user of a name and a password. */

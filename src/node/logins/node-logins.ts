@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import { waitUntil } from '../../core/time/waiting.js';
+import { waitUntil } from '../../base/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { perNode } from '../../host/host-of.js';

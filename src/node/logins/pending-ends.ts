@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import type { Logger } from '../../core/logger.js';
-import { retryPauseMs } from '../../core/time/retry.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import type { Logger } from '../../base/logger.js';
+import { retryPauseMs } from '../../base/time/retry.js';
 
 interface PendingEndParts {
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { defineFeature, type Feature, type FeatureHost } from '../../host/feature.js';
 import type { ResolvedNodeOptions } from '../options/node-options.js';
 import type { RsocketLogins } from './rsocket-logins.js';

@@ -1,9 +1,9 @@
 import type { AccountLogin, RsocketClient } from '../../cluster/link/link-options.js';
 import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
-import { isLoopbackHost } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { remoteToHost } from '../../core/ip-range.js';
+import { isLoopbackHost } from '../../base/address.js';
+import { ClusterError } from '../../base/errors.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { remoteToHost } from '../../base/ip-range.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { Caller } from './caller.js';
 import { EarlyLogin } from './logins.js';

@@ -1,6 +1,6 @@
 import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 import type { ConsoleUser } from './caller.js';
 import type { SessionUser } from './logins.js';
 import { ownerOf } from './token-list.js';

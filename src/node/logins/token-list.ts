@@ -1,10 +1,10 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { readLoginName } from '../../core/tenant-names.js';
-import { createSerializer } from '../../core/time/serializer.js';
-import { createYield } from '../../core/time/turns.js';
-import { cautiousMs, majorityMs } from '../../core/time/cautious-time.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { readLoginName } from '../../base/tenant-names.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { createYield } from '../../base/time/turns.js';
+import { cautiousMs, majorityMs } from '../../base/time/cautious-time.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
 import { pathToId, type StoredToken, TokenText } from './stored-token.js';

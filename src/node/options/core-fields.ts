@@ -24,18 +24,18 @@ import {
   text,
   withMethods,
 } from '../../config/kinds.js';
-import { addressToText, findAddress } from '../../core/address.js';
-import { readField } from '../../core/errors.js';
-import { isNodeName } from '../../core/ids.js';
-import { memberMetadataBytesMax } from '../../core/limits.js';
-import { describeGiven } from '../../core/option-checks.js';
-import { utf8Length } from '../../core/text.js';
+import { addressToText, findAddress } from '../../base/address.js';
+import { readField } from '../../base/errors.js';
+import { isNodeName } from '../../base/ids.js';
+import { memberMetadataBytesMax } from '../../base/limits.js';
+import { describeGiven } from '../../base/option-checks.js';
+import { utf8Length } from '../../base/text.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { loggerField } from '../../io/nodejs/choose-logger.js';
 import { dataKeyFields } from './data-key-options.js';
 import { telemetryFields } from '../telemetry/telemetry-options.js';
 import { tagsField } from './node-tags.js';
-import { logLevels } from '../../core/logger.js';
+import { logLevels } from '../../base/logger.js';
 
 const awakeUsMax = 10_000;
 const nodeName = textThat('1 to 63 letters, digits, ".", "_" or "-", beginning with a letter or digit', isNodeName);

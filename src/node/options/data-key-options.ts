@@ -2,8 +2,8 @@ import { isAbsolute, relative, sep } from 'node:path';
 import type { KeySources } from '../../cluster/access/node-key.js';
 import type { Resolved } from '../../config/field.js';
 import { fields, list, path, secret } from '../../config/kinds.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
 
 /** A thief of a backup can test guesses at full speed. */
 const lengthMin = 32;

@@ -3,7 +3,7 @@ import { rsocketJsEngines } from '../../cluster/link/rsocket-js-engine.js';
 import { loadRsocketJs } from '../../cluster/link/rsocket-js-module.js';
 import type { Given, Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.js';
 import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
 import type { coreFields, linkTlsFields } from './core-fields.js';

@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../cluster-node.js';
 import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.js';
 import { operate, operationsContract } from '../../features/operations/operations-contract.js';
-import { textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../base/text.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
 /** The metrics of all processes that share the HTTP port of this node, each with the label `process`. A process that does not answer is left out. */

@@ -1,8 +1,8 @@
 import { existsSync, rmSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import type { Address } from '../../core/address.js';
-import type { Logger } from '../../core/logger.js';
+import type { Address } from '../../base/address.js';
+import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from '../../io/transport/connections.js';
 
 /** Links between the processes of one machine use Unix sockets, which cost less than TCP. Each socket has the name of its TCP port. */

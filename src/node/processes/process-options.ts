@@ -1,11 +1,11 @@
 import { join } from 'node:path';
-import { addressToText, findAddress } from '../../core/address.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { addressToText, findAddress } from '../../base/address.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import { read } from '../../config/read.js';
 import { nodeFields } from '../options/node-fields.js';
 import type { NodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
-import { isRestoredLabel } from '../../core/restored-label.js';
+import { isRestoredLabel } from '../../base/restored-label.js';
 import { readFolderName } from '../../io/nodejs/folder-name.js';
 
 /** One of the processes of a machine. */

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkFunction, checkObject } from '../../core/option-checks.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkFunction, checkObject } from '../../base/option-checks.js';
 import { isSupervised } from '../../io/transport/socket-listening.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { wasDrained } from '../../features/operations/drain.js';

@@ -1,5 +1,5 @@
-import { findAddress } from '../../core/address.js';
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
+import { findAddress } from '../../base/address.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { createNodeIn } from '../create-node.js';
 import { createNodeEnvironment, createOptionSources } from '../node-environment.js';

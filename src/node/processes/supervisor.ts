@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 
 /** `drain`: stop when all replicas are complete. `kill`: end at once. */
 export type ProcessCommand = 'drain' | 'stop' | 'kill';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { normalizeTopic } from '../../base/topic.js';
 import type { SimilarSubscription } from './api.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';

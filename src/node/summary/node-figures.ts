@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
 import { updateInTurns } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';

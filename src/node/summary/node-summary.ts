@@ -1,5 +1,5 @@
 import type { Explanation } from '../../cluster/bus/explain.js';
-import { packageVersion } from '../../core/version.js';
+import { packageVersion } from '../../base/version.js';
 import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from './api.js';
 import type { RunningParts } from '../assemble.js';
 import type { NodeEnvironment } from '../../host/environment.js';
@@ -10,7 +10,7 @@ import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 import type { TopicMeter } from '../guests/topic-meter.js';
 import { compareWith } from './similar-subscriptions.js';
 import { TopRows } from './top-rows.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import { visitInTurns } from '../../base/time/turns.js';
 
 /** What a node answers the consoles from. */
 export interface SummarySources {

@@ -1,6 +1,6 @@
 import type { Given } from '../../config/field.js';
 import { choice, duration, fields } from '../../config/kinds.js';
-import { logLevels, type LogLevel } from '../../core/logger.js';
+import { logLevels, type LogLevel } from '../../base/logger.js';
 import type { MissingNode } from '../../host/operations/ask-nodes.js';
 import { optional, required } from '../../host/operations/inputs.js';
 

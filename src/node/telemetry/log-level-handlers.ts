@@ -1,8 +1,8 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { read } from '../../config/read.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { servedContract } from '../guests/guest-contract.js';

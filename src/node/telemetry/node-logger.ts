@@ -1,7 +1,7 @@
 import { isTelemetryTopic } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../core/clock.js';
-import { StackLimit } from '../../core/handler-bugs.js';
-import type { LogFields, Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import { StackLimit } from '../../base/handler-bugs.js';
+import type { LogFields, Logger } from '../../base/logger.js';
 import { fieldToText, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.js';
 import type { FollowFeed } from '../../host/follow-feed.js';
 import { findDevice, type NodeTracing } from './node-tracing.js';

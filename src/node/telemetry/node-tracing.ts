@@ -1,12 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isTelemetryTopic } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, errorText, isError, readField } from '../../core/errors.js';
-import { headersBytesMax, headersMax } from '../../core/limits.js';
-import type { Random } from '../../core/random.js';
-import { utf8Length } from '../../core/text.js';
-import { WindowLimit } from '../../core/time/rate-limit.js';
-import { segmentToText } from '../../core/topic.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, errorText, isError, readField } from '../../base/errors.js';
+import { headersBytesMax, headersMax } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import { utf8Length } from '../../base/text.js';
+import { WindowLimit } from '../../base/time/rate-limit.js';
+import { segmentToText } from '../../base/topic.js';
 import {
   type SpanAttributes,
   type TracedWork,

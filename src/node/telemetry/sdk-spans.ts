@@ -1,6 +1,6 @@
 import type { Context, Span } from '@opentelemetry/api';
 import { loadTraceApi } from '../../cluster/rpc/trace-api.js';
-import { packageVersion } from '../../core/version.js';
+import { packageVersion } from '../../base/version.js';
 import type { SpanAttributes, TracedWork } from '../../io/metrics/tracing.js';
 
 /** The identity of a span, in hexadecimal digits. */

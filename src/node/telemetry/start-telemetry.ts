@@ -1,7 +1,7 @@
 import type { ClusterBus } from '../../cluster/bus/cluster/create-cluster-bus.js';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import type { Random } from '../../core/random.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { FollowFeed } from '../../host/follow-feed.js';
 import { NodeLogger } from './node-logger.js';

@@ -4,10 +4,10 @@
  *
  *     answers     for each, the oldest first: text caller, varint number, varint wall time of its end, block answer
  */
-import { BytePool } from '../../core/byte-pool.js';
-import { ByteReader } from '../../core/bytes.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { cautiousMs } from '../../core/time/cautious-time.js';
+import { BytePool } from '../../base/byte-pool.js';
+import { ByteReader } from '../../base/bytes.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { cautiousMs } from '../../base/time/cautious-time.js';
 import { valueBytesMax } from './machine/placement-wire.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange, RecordSide } from './api.js';

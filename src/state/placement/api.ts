@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { ClusterError } from '../../base/errors.js';
 
 /**
  * Placement: for each key one node that owns it, and one or two that keep a replica. It hands keys over when nodes come and go, so that a module

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
 
 /** Names a call that its caller may send again. */
 export interface CallId {

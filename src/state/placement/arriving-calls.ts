@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { type ErrorOrigin, writeErrorBody } from '../../core/error-body.js';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { type ErrorOrigin, writeErrorBody } from '../../base/error-body.js';
+import { ClusterError } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
 import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import {
   type IncomingStream,

@@ -1,5 +1,5 @@
-import { readErrorBody } from '../../core/error-body.js';
-import { ClusterError } from '../../core/errors.js';
+import { readErrorBody } from '../../base/error-body.js';
+import { ClusterError } from '../../base/errors.js';
 import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.js';
 
 /** The error of a call whose stream failed. Its `ran` is false if the handler surely did not run. */

@@ -1,4 +1,4 @@
-import { emptySlots } from '../../core/collections/empty-slots.js';
+import { emptySlots } from '../../base/collections/empty-slots.js';
 
 /** A call as its queue sees it. */
 export interface QueuedCall {

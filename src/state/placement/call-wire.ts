@@ -5,12 +5,12 @@
  *                          if another node passes it on: text owner, text caller, varint epoch of the caller
  *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
  */
-import { BytePool } from '../../core/byte-pool.js';
-import { ByteReader } from '../../core/bytes.js';
-import type { NodeId } from '../../core/ids.js';
-import { nodeNameBytesMax } from '../../core/limits.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import { RepeatedText } from '../../core/repeated-text.js';
+import { BytePool } from '../../base/byte-pool.js';
+import { ByteReader } from '../../base/bytes.js';
+import type { NodeId } from '../../base/ids.js';
+import { nodeNameBytesMax } from '../../base/limits.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import { RepeatedText } from '../../base/repeated-text.js';
 import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
 import type { CallId } from './arrived-call.js';
 

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { checkFunction, checkInteger, optionError } from '../../core/option-checks.js';
-import { isWellFormed, utf8Length } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { checkFunction, checkInteger, optionError } from '../../base/option-checks.js';
+import { isWellFormed, utf8Length } from '../../base/text.js';
 import { roleNameBytesMax } from './machine/placement-wire.js';
 import type { PlacementRole } from './api.js';
 import { ownKeyMark } from './answer-memory.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { copiesOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import type { HostNode } from '../../host/host-node.js';

@@ -1,6 +1,6 @@
 import type { ZoneOf } from '../../host/zones.js';
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';

@@ -1,5 +1,5 @@
-import { after, type MonotonicMs } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { after, type MonotonicMs } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import { countReplicas, findCopy } from './machine/confirmations.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { PlacementMachine } from './machine/placement-machine.js';

@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import type { WheelEntry } from '../../core/time/timer-wheel.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import type { WheelEntry } from '../../base/time/timer-wheel.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
 import { findMissingMethod } from './api/missing-method.js';

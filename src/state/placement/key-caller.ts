@@ -1,6 +1,6 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import { TimerWheel } from '../../core/time/timer-wheel.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import { TimerWheel } from '../../base/time/timer-wheel.js';
 import { keyToSlot } from './machine/key-slot.js';
 import { unthrottledSlotsMax } from './machine/slot-throttle.js';
 import type { Link, Links } from '../../cluster/link/api.js';

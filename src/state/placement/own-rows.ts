@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import {

@@ -1,8 +1,8 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
-import { after, type Clock } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
-import { nodeNameBytesMax } from '../../core/limits.js';
-import type { PayloadView } from '../../core/payload-view.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
+import { after, type Clock } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import { nodeNameBytesMax } from '../../base/limits.js';
+import type { PayloadView } from '../../base/payload-view.js';
 import type { NodeMessage, SlotMessage } from './machine/placement-messages.js';
 import { placementWireVersion, writeNodeMessage, writeRole, writeSlotMessage } from './machine/placement-wire.js';
 import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';

@@ -10,8 +10,8 @@
  *     successor NAME            empty; the node shuts down, and needs another one in the role. Earlier releases neither write nor read it
  *     methods NAME              varint hash of each of `PlacementRole.methods`. Earlier releases neither write nor read it
  */
-import { ByteReader, ByteWriter, emptyBytes } from '../../core/bytes.js';
-import { hashText } from '../../core/hash.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
+import { hashText } from '../../base/hash.js';
 import { type Standing, standings } from './machine/record-union.js';
 
 /** Says in hello that a node can take part in placement. */

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { NodeId } from '../../core/ids.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
 import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';

@@ -1,8 +1,8 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { isStartWait } from '../../core/time/start-grace.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { isStartWait } from '../../base/time/start-grace.js';
+import { sleep } from '../../base/time/waiting.js';
 import { sessionGapMsMax } from './machine/session-gap.js';
 import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.js';
 import { watchLostNodes } from '../registry/api/lost-nodes.js';

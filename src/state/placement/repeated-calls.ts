@@ -1,5 +1,5 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import { AnswersChange, answersKey, AnswerSweep } from './answer-memory.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';

@@ -1,5 +1,5 @@
-import { sameBytes } from '../../core/bytes.js';
-import type { Logger } from '../../core/logger.js';
+import { sameBytes } from '../../base/bytes.js';
+import type { Logger } from '../../base/logger.js';
 import type { PlacementRole, RecordSide } from './api.js';
 import { mergeAnswers, ownKeyMark } from './answer-memory.js';
 import { checkValue } from './slot-changes.js';

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../core/clock.js';
+import type { MonotonicMs } from '../../base/clock.js';
 import type { RoleRow } from './placement-rows.js';
 import { RegistryLedger, type RegistryLedgerDeps } from './registry-ledger.js';
 import type { RoleView } from './role-view.js';

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { SlotEnd } from './folder-contract.js';
 import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
 

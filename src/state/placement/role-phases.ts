@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import type { MonotonicMs } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 import { isComplete } from './machine/confirmations.js';
 import { noHistory } from './machine/history.js';
 import type { RoleContext } from './machine/role-context.js';

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../core/clock.js';
+import type { MonotonicMs } from '../../base/clock.js';
 import type { Standing } from './machine/record-union.js';
 import type { RoleRow } from './placement-rows.js';
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../core/ids.js';
+import type { NodeId } from '../../base/ids.js';
 import { OwnerDirectory } from './machine/owner-directory.js';
 import { Ranking } from './machine/ranking.js';
 import type { SharedTable } from '../../cluster/table/api.js';

@@ -1,7 +1,7 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { atGrid } from '../../core/time/grid.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { atGrid } from '../../base/time/grid.js';
 import type { SinkDirectory, SinkRole } from '../sinks/api.js';
 import type { PlacedRole } from './api.js';
 

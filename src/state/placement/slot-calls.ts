@@ -1,7 +1,7 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { isThenable } from '../../core/thenable.js';
-import { endTurnWith } from '../../core/time/slices.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { isThenable } from '../../base/thenable.js';
+import { endTurnWith } from '../../base/time/slices.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { CallResult, PlacementRole } from './api.js';

@@ -1,5 +1,5 @@
-import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
 import type { KeyChange } from './machine/placement-messages.js';
 import { valueBytesMax } from './machine/placement-wire.js';
 import type { RoleMachine } from './machine/role-machine.js';

@@ -1,5 +1,5 @@
 import type { Resolved } from '../../config/field.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import { type storeFields, storeTypes } from './store-options.js';
 import type { Certificates } from '../../io/tls/tls-options.js';

@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../core/cancel.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { retryWhile } from '../../core/time/retry.js';
+import type { CancelToken } from '../../base/cancel.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { retryWhile } from '../../base/time/retry.js';
 import type { Registry } from './api.js';
 import type { ResolvedRegistryOptions } from './options.js';
 

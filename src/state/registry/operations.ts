@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../core/cancel.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
-import { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../base/cancel.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
+import { ClusterError } from '../../base/errors.js';
 import type { FeatureRef } from '../../host/feature.js';
 import { itemEvents, liveItems } from '../../host/operations/live.js';
 import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';

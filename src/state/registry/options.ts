@@ -12,9 +12,9 @@ import {
   withMethods,
 } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { addressToText, findAddress } from '../../core/address.js';
-import { readField } from '../../core/errors.js';
-import { checkInteger, optionError } from '../../core/option-checks.js';
+import { addressToText, findAddress } from '../../base/address.js';
+import { readField } from '../../base/errors.js';
+import { checkInteger, optionError } from '../../base/option-checks.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import { findStore } from './find-store.js';
 import { storeFields, withoutOtherStores } from './store-options.js';

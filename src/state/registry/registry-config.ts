@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { type RegistryOptions, resolveRegistry } from './options.js';
 

@@ -1,5 +1,5 @@
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import { votersMax } from './machine/raft/raft-entry.js';
 import type { VoterStatus } from './machine/answers.js';
 import type { AddressOwners } from './embedded/address-owners.js';
@@ -10,7 +10,7 @@ import { RegistryServer } from './embedded/registry-server.js';
 import { checkRegistrySize, compareVoters } from './embedded/voter-concerns.js';
 import type { StreamAcceptor } from '../../cluster/link/api.js';
 import type { RegistryProvider } from './api/registry-backend.js';
-import type { Secrets } from '../../core/secrets.js';
+import type { Secrets } from '../../base/secrets.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';

@@ -1,6 +1,6 @@
-import { findAddress } from '../../core/address.js';
-import { must } from '../../core/assert.js';
-import { errorText, withoutCode } from '../../core/errors.js';
+import { findAddress } from '../../base/address.js';
+import { must } from '../../base/assert.js';
+import { errorText, withoutCode } from '../../base/errors.js';
 import { type Concern, concernsOf } from '../../host/concerns.js';
 import { RegistryClient } from './client/registry-client.js';
 import type { OwnFacts } from './client/service-directory.js';

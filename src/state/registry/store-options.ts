@@ -1,8 +1,8 @@
 import type { Resolved } from '../../config/field.js';
 import { isRecord } from '../../config/faults.js';
 import { choice, code, duration, either, fields, having, list, secret, size, text } from '../../config/kinds.js';
-import { isBytes } from '../../core/data.js';
-import { bytesToText } from '../../core/text.js';
+import { isBytes } from '../../base/data.js';
+import { bytesToText } from '../../base/text.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
 import { isPem, pemFields } from '../../io/tls/tls-options.js';
 

@@ -1,10 +1,10 @@
 import { isCostlyHash, isPasswordHash } from '../../cluster/access/passwords.js';
 import { simplify } from '../../config/similar-names.js';
 import { withYaml } from '../../config/yaml.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { readLoginName, toClusterName } from '../../core/tenant-names.js';
-import { finishWithPauses } from '../../core/time/slices.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { readLoginName, toClusterName } from '../../base/tenant-names.js';
+import { finishWithPauses } from '../../base/time/slices.js';
 import { openInSlices } from './api/open-document.js';
 import type { Digest } from './read-sources.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';

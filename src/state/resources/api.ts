@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../core/listeners.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';
 import type { Concern, RaisedConcern, WeakPoint } from '../../host/concerns.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { toOwnName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { toOwnName } from '../../base/tenant-names.js';
 import type { ResourceSource } from './api.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';

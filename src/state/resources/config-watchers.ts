@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { findConfigFault } from './resource-checker.js';
 

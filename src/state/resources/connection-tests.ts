@@ -1,6 +1,6 @@
 import { withYaml } from '../../config/yaml.js';
-import { Backlog } from '../../core/backlog.js';
-import { ClusterError } from '../../core/errors.js';
+import { Backlog } from '../../base/backlog.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ConnectionTest } from '../../host/resource-kind.js';
 import { openDocument } from './api/open-document.js';
 import type { CheckerDeps } from './resource-checker.js';

@@ -1,7 +1,7 @@
 import { withYaml } from '../../config/yaml.js';
-import { toOwnName } from '../../core/tenant-names.js';
-import { finishWithPauses } from '../../core/time/slices.js';
-import { createYield } from '../../core/time/turns.js';
+import { toOwnName } from '../../base/tenant-names.js';
+import { finishWithPauses } from '../../base/time/slices.js';
+import { createYield } from '../../base/time/turns.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { openInSlices } from './api/open-document.js';
 import type { ResourceChange, ResourceCommit } from './api.js';

@@ -1,4 +1,4 @@
-import { createYield } from '../../core/time/turns.js';
+import { createYield } from '../../base/time/turns.js';
 import { type Grace, graceMs } from '../../host/data-owners.js';
 import type { DataLoss, ResourceDocument } from '../../host/resource-kind.js';
 import type { ResourceChange } from './api.js';

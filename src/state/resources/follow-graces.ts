@@ -1,5 +1,5 @@
-import { onGrid } from '../../core/time/grid.js';
-import { createYield } from '../../core/time/turns.js';
+import { onGrid } from '../../base/time/grid.js';
+import { createYield } from '../../base/time/turns.js';
 import { type Absence, dataOwnersOf, type OwnerSource } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { sparedRecordsOf } from '../placement/api/spared-records.js';

@@ -4,9 +4,9 @@ import { isPasswordHash, type Passwords } from '../../cluster/access/passwords.j
 import { isPlainSecret } from '../../config/secret-text.js';
 import { simplify } from '../../config/similar-names.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
-import { must } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+import { must } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
+import { textToBytes } from '../../base/text.js';
 import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { contentOf } from './api/open-document.js';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { LiveAccess } from '../../cluster/access/live-access.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
@@ -17,8 +17,8 @@ import { namesVariables } from './stored-resource.js';
 import { findConfigFault } from './resource-checker.js';
 import { AccountAccess } from '../../cluster/access/account-access.js';
 import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
-import { createYield } from '../../core/time/turns.js';
-import { optionError } from '../../core/option-checks.js';
+import { createYield } from '../../base/time/turns.js';
+import { optionError } from '../../base/option-checks.js';
 import {
   findTenant,
   readLoginName,
@@ -26,7 +26,7 @@ import {
   toClusterName,
   toLoginName,
   toOwnName,
-} from '../../core/tenant-names.js';
+} from '../../base/tenant-names.js';
 import { limitsToLoss } from '../../host/lowered-limits.js';
 import { sizeToText } from '../../config/units.js';
 

@@ -1,11 +1,11 @@
 import { withYaml } from '../../config/yaml.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { errorText, readField, withoutCode } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-import { finishWithPauses } from '../../core/time/slices.js';
-import { createYield } from '../../core/time/turns.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
+import { finishWithPauses } from '../../base/time/slices.js';
+import { createYield } from '../../base/time/turns.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
 import { openInSlices } from './api/open-document.js';

@@ -1,7 +1,7 @@
 import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import { retryPauseMs } from '../../core/time/retry.js';
-import { sleep, waitUntil } from '../../core/time/waiting.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import { retryPauseMs } from '../../base/time/retry.js';
+import { sleep, waitUntil } from '../../base/time/waiting.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import type { ResourceRunner } from './resource-runner.js';
 import { tenantOf } from './stored-resource.js';

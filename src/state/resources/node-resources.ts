@@ -1,7 +1,7 @@
 import { decodeWith, type StandardSchema } from '../../cluster/bus/schema.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
-import { checkFunction, checkWord, optionError } from '../../core/option-checks.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
+import { checkFunction, checkWord, optionError } from '../../base/option-checks.js';
 import type { ConfigWatcher } from './config-watchers.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { ResourceCommit, Resources } from './api.js';

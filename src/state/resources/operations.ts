@@ -1,7 +1,7 @@
 import { call } from '../../cluster/rpc/contract.js';
-import { ClusterError, readField, withoutCode } from '../../core/errors.js';
-import { escapeControls } from '../../core/log-text.js';
-import { checkInteger, withoutUndefined } from '../../core/option-checks.js';
+import { ClusterError, readField, withoutCode } from '../../base/errors.js';
+import { escapeControls } from '../../base/log-text.js';
+import { checkInteger, withoutUndefined } from '../../base/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
 import type { GuestWork, Work } from '../../host/commands/command.js';
 import { isForOperator, listNames } from '../../host/concerns.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { LogCommit } from './resource-log.js';
 import { tenantOf } from './stored-resource.js';
 

@@ -1,7 +1,7 @@
 import { isMap } from 'yaml';
-import { ClusterError, readField } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { finishWithPauses, type Sliced } from '../../base/time/slices.js';
 import type { YamlDocument } from '../../config/yaml.js';
 import { cutContent, cutDocument } from '../../config/yaml-comments.js';
 import type { ResourceFile } from '../../host/resource-kind.js';

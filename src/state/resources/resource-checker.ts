@@ -1,11 +1,11 @@
 import { withYaml } from '../../config/yaml.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { Listeners } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
-import { createYield } from '../../core/time/turns.js';
-import { endsInTime, waitUntil } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { Listeners } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { finishWithPauses, type Sliced } from '../../base/time/slices.js';
+import { createYield } from '../../base/time/turns.js';
+import { endsInTime, waitUntil } from '../../base/time/waiting.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
 import { type DocumentFault, locateError, openInSlices } from './api/open-document.js';

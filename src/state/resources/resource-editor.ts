@@ -1,9 +1,9 @@
 import { withYaml } from '../../config/yaml.js';
-import { Backlog } from '../../core/backlog.js';
-import { ClusterError } from '../../core/errors.js';
-import { createSerializer } from '../../core/time/serializer.js';
-import { finishWithPauses } from '../../core/time/slices.js';
-import { createSharedYield } from '../../core/time/turns.js';
+import { Backlog } from '../../base/backlog.js';
+import { ClusterError } from '../../base/errors.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { finishWithPauses } from '../../base/time/slices.js';
+import { createSharedYield } from '../../base/time/turns.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryWrite } from '../registry/api/registry-backend.js';
 import type {
@@ -39,7 +39,7 @@ import { passwordLengthMin } from '../../cluster/access/options.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
-import { readLoginName } from '../../core/tenant-names.js';
+import { readLoginName } from '../../base/tenant-names.js';
 import type { YamlLimits } from '../../config/yaml-limits.js';
 import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';

@@ -1,5 +1,5 @@
-import { must } from '../../core/assert.js';
-import { ClusterError } from '../../core/errors.js';
+import { must } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { ResourceChange } from './api.js';
 import type { ResourceSet, StoredResource } from './stored-resource.js';

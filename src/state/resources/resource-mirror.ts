@@ -1,9 +1,9 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { Listeners } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { waitUntil } from '../../core/time/waiting.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { Listeners } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { waitUntil } from '../../base/time/waiting.js';
 import type { Registry, RegistryEvent } from '../registry/api.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';

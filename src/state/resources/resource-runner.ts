@@ -1,8 +1,8 @@
 import { outsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
-import { Listeners } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { createYield } from '../../core/time/turns.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../base/clock.js';
+import { Listeners } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { createYield } from '../../base/time/turns.js';
 import type { ResourceKind, ResourceStage } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
 import type { Startup } from '../../host/startup.js';

@@ -1,7 +1,7 @@
 import { isAlias, isCollection, isPair, isScalar, isSeq, type Scalar } from 'yaml';
 import type { FieldPath } from '../../config/field.js';
 import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { documentsOf, type Reading } from './source-documents.js';

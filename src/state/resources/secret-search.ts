@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import { createYield } from '../../core/time/turns.js';
+import type { Clock } from '../../base/clock.js';
+import { createYield } from '../../base/time/turns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import { type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 

@@ -1,6 +1,6 @@
 import type { YamlLimits } from '../../config/yaml-limits.js';
 import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ResourceSource } from './api.js';
 import { tenantLimits } from './tenant-documents.js';
 

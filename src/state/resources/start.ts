@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { LiveAccess } from '../../cluster/access/live-access.js';
-import { checkInteger } from '../../core/option-checks.js';
+import { checkInteger } from '../../base/option-checks.js';
 import { ConfigWatchers } from './config-watchers.js';
 import { ConnectionTests } from './connection-tests.js';
 import { nodesOf } from '../../host/operations/ask-nodes.js';

@@ -1,7 +1,7 @@
 import type { TenantPhase } from '../../cluster/access/tenant.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection } from './api.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 
 /** A document as the registry keeps it. See docs/reference/formats.md. */
 export interface StoredResource {

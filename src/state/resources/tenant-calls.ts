@@ -1,4 +1,4 @@
-import { toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { toOwnName, toOwnText } from '../../base/tenant-names.js';
 import { withRealCommit } from '../../host/operations/audit-rule.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';
 import type {
@@ -13,7 +13,7 @@ import { type Deletion, readCommitOptions, toDeletion, toIds } from './api/resou
 import type { ReportQuery } from './commands/show-commit.js';
 import { kindOf, tenantOf } from './stored-resource.js';
 import { checkTenantSources, toClusterId } from './tenant-documents.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 
 /** `apply` for a tenant. */
 export const applyOfTenant: TenantCall<readonly ResourceSource[], ResourceCommit> = {

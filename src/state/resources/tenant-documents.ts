@@ -1,7 +1,7 @@
 import { tenantHistoriesMax } from '../../cluster/access/tenant.js';
-import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { findTenant, tenantName, toClusterName } from '../../core/tenant-names.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { findTenant, tenantName, toClusterName } from '../../base/tenant-names.js';
 import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
 
 /** The kinds that keep tenants apart. A tenant can have no other. In a document of another kind, `tenant` is a field of that kind. */

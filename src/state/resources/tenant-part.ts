@@ -1,6 +1,6 @@
-import { readField } from '../../core/errors.js';
-import { readLoginName } from '../../core/tenant-names.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import { readField } from '../../base/errors.js';
+import { readLoginName } from '../../base/tenant-names.js';
+import { visitInTurns } from '../../base/time/turns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { auditOf } from '../../host/node-audit.js';
 import type { TenantPart } from '../../host/tenant-part.js';

@@ -1,8 +1,8 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
-import { FaultLog } from '../../core/fault-log.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { FaultLog } from '../../base/fault-log.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { KeyChoice } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 

@@ -1,7 +1,7 @@
-import type { CancelTimer } from '../../core/clock.js';
-import { errorText, withoutCode } from '../../core/errors.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { every } from '../../core/time/every.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { errorText, withoutCode } from '../../base/errors.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { every } from '../../base/time/every.js';
 import { clockTable } from '../../host/clock-watch.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { DataKeys } from '../../host/data-keys.js';

@@ -1,7 +1,7 @@
 import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
-import type { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Partition } from '../../core/partition.js';
+import type { ClusterError } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Partition } from '../../base/partition.js';
 
 /** Publishes events that must not be lost. A _sink_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
 export interface DurablePublisher {

@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, withoutCode } from '../../core/errors.js';
-import { isBadMessage } from '../../core/failures.js';
-import type { Logger } from '../../core/logger.js';
-import { endTurnWith } from '../../core/time/slices.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, withoutCode } from '../../base/errors.js';
+import { isBadMessage } from '../../base/failures.js';
+import type { Logger } from '../../base/logger.js';
+import { endTurnWith } from '../../base/time/slices.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { BacklogEvent, KeptEvent } from './api.js';
 import { leaveAll } from './backlogs.js';
 import type { LeftEvents } from './sinks-contract.js';

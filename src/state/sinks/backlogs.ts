@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { sleep } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { sleep } from '../../base/time/waiting.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Registry } from '../registry/api.js';
 import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.js';

@@ -1,4 +1,4 @@
-import { after, type Clock, setSharedTimer } from '../../core/clock.js';
+import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
 /** The longest wait of a report for others, while the node has CPU time to spare. */
 export const beatMs = 20;

@@ -1,4 +1,4 @@
-import { textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../base/text.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 

@@ -1,7 +1,7 @@
 import type { ConfirmReport, Receipt } from '../../cluster/bus/api.js';
-import { ClusterError } from '../../core/errors.js';
-import { isBadMessage } from '../../core/failures.js';
-import { Pending } from '../../core/pending.js';
+import { ClusterError } from '../../base/errors.js';
+import { isBadMessage } from '../../base/failures.js';
+import { Pending } from '../../base/pending.js';
 import type { KeepOutcome } from './api.js';
 
 /** Joins the answers for one event. A passing failure counts more than a final one, because some sink still lacks the event. */

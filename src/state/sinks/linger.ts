@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import { atGrid } from '../../core/time/grid.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import { atGrid } from '../../base/time/grid.js';
 import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 

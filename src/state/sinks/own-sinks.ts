@@ -1,8 +1,8 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { Pending } from '../../core/pending.js';
-import { endsInTime } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { Pending } from '../../base/pending.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryCondition, RegistryWrite } from '../registry/api/registry-backend.js';
 import { nameToPath } from '../registry/api/registry-checks.js';

@@ -1,5 +1,5 @@
-import { readField } from '../../core/errors.js';
-import { measurePattern } from '../../core/topic.js';
+import { readField } from '../../base/errors.js';
+import { measurePattern } from '../../base/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Sink, SinkRole } from './api.js';
 

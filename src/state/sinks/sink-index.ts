@@ -1,7 +1,7 @@
 import type { Bypassed } from '../../cluster/bus/bypass.js';
 import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
-import { findTopicPartition, type Partition } from '../../core/partition.js';
-import { parsePattern, type TopicPattern } from '../../core/topic.js';
+import { findTopicPartition, type Partition } from '../../base/partition.js';
+import { parsePattern, type TopicPattern } from '../../base/topic.js';
 import { type SinkEntry, subscriptionId } from './sink-entry.js';
 
 /** The sinks of one topic. */

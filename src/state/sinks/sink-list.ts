@@ -1,8 +1,8 @@
 import { isNoteTopic, namesNotes } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../core/clock.js';
-import { Listeners } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { waitFor } from '../../core/time/waiting.js';
+import type { Clock } from '../../base/clock.js';
+import { Listeners } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { waitFor } from '../../base/time/waiting.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
 import {

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';

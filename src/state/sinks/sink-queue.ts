@@ -1,10 +1,10 @@
-import { isBusyRefusal } from '../../core/busy-refusal.js';
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import { type Live, LiveList } from '../../core/collections/live-list.js';
-import { ClusterError, readField, withoutCode } from '../../core/errors.js';
-import { isBadMessage } from '../../core/failures.js';
-import { findTenant } from '../../core/tenant-names.js';
-import { onGrid } from '../../core/time/grid.js';
+import { isBusyRefusal } from '../../base/busy-refusal.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import { type Live, LiveList } from '../../base/collections/live-list.js';
+import { ClusterError, readField, withoutCode } from '../../base/errors.js';
+import { isBadMessage } from '../../base/failures.js';
+import { findTenant } from '../../base/tenant-names.js';
+import { onGrid } from '../../base/time/grid.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 

@@ -1,4 +1,4 @@
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { nodeSinksOf } from './api/durable-publisher-of.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { sinkId } from './sink-entry.js';
 import type { TopicSinks } from './sink-index.js';
 import type { OnDelivered } from './sink-queue.js';

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import type { Resolved } from '../../config/field.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 import type {
   ConsumerOptions,
   retentionFields,

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../core/errors.js';
-import { headersBytesMax, headersMax } from '../../core/limits.js';
-import { checkInteger, checkObject, checkOptionNames, optionError } from '../../core/option-checks.js';
-import { isWellFormed, utf8Length } from '../../core/text.js';
-import { findTopicFault } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { headersBytesMax, headersMax } from '../../base/limits.js';
+import { checkInteger, checkObject, checkOptionNames, optionError } from '../../base/option-checks.js';
+import { isWellFormed, utf8Length } from '../../base/text.js';
+import { findTopicFault } from '../../base/topic.js';
 import { recordNameBytesMax } from './machine/record-head.js';
 import type { AppendOptions } from './api.js';
 

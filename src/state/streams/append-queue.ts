@@ -1,8 +1,8 @@
-import type { CancelTimer } from '../../core/clock.js';
-import { begun, ClusterError, readField } from '../../core/errors.js';
-import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../core/failures.js';
-import { onGrid } from '../../core/time/grid.js';
-import { mayRetry, retry, type RetryPlan } from '../../core/time/retry.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { begun, ClusterError, readField } from '../../base/errors.js';
+import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../base/failures.js';
+import { onGrid } from '../../base/time/grid.js';
+import { mayRetry, retry, type RetryPlan } from '../../base/time/retry.js';
 import type { SinkAnswer } from '../sinks/api.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';

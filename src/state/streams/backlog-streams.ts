@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { toHeapBytes } from '../../core/heap-bytes.js';
+import { ClusterError } from '../../base/errors.js';
+import { toHeapBytes } from '../../base/heap-bytes.js';
 import type { BacklogBatch, BacklogEvent, BacklogStreams } from '../sinks/api.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
 import type { StreamDefinition, StreamGap, Streams } from './api.js';

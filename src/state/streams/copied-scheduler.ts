@@ -1,9 +1,9 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { after } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { Alarm } from '../../core/time/alarm.js';
-import { TimerQueue } from '../../core/time/timer-queue.js';
-import { dueNowMs } from '../../core/time/cautious-time.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { after } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { Alarm } from '../../base/time/alarm.js';
+import { TimerQueue } from '../../base/time/timer-queue.js';
+import { dueNowMs } from '../../base/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
 import type { Sinks } from '../sinks/api.js';
 import {

@@ -1,6 +1,6 @@
-import type { CancelTimer } from '../../core/clock.js';
-import { errorText, withoutCode } from '../../core/errors.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer } from '../../base/clock.js';
+import { errorText, withoutCode } from '../../base/errors.js';
+import { onGrid } from '../../base/time/grid.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { RunningResource } from '../../host/resource-kind.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../core/errors.js';
-import { optionError, withoutUndefined } from '../../core/option-checks.js';
-import { type Partition, partitionName, partitionsMax } from '../../core/partition.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError, withoutUndefined } from '../../base/option-checks.js';
+import { type Partition, partitionName, partitionsMax } from '../../base/partition.js';
 import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamRetention } from './api.js';

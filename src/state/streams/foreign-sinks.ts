@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { Clock } from '../../base/clock.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { onGrid } from '../../base/time/grid.js';
 import type { Claim, Sinks } from '../sinks/api.js';
 import { partitionOf } from './keeping.js';
 import type { StreamDirectory, StreamPlace } from './stream-directory.js';

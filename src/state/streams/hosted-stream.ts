@@ -1,5 +1,5 @@
-import { ClusterError } from '../../core/errors.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { ClusterError } from '../../base/errors.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { NewBatch } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { StreamDefinition, StreamInfo } from './api.js';

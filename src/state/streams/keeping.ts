@@ -1,8 +1,8 @@
 /** How many nodes keep a stream and whether it is strict: what a program gives, what the nodes' option `copies` adds, and what the stream has. */
-import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import type { Partition } from '../../core/partition.js';
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import type { Partition } from '../../base/partition.js';
 import type { Copies, CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 

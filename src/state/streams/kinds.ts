@@ -1,6 +1,6 @@
 import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { toClusterPatterns } from '../../cluster/access/tenant-bus.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type {
   DataLoss,
   DocumentChange,
@@ -26,7 +26,7 @@ import { DeclaredStreams } from './declared-streams.js';
 import { findRetentionLoss } from './api/retention-loss.js';
 import type { StreamDefinition } from './api.js';
 import { toShown } from './keeping.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 

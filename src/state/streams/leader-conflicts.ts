@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { retryPauseMs } from '../../core/time/retry.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { retryPauseMs } from '../../base/time/retry.js';
 import type { StreamDefinition } from './api.js';
 import { checkSameDefinition } from './definition.js';
 import { findLifeFork } from './lives/log-lives.js';

@@ -1,6 +1,6 @@
 import { findConversion } from '../../cluster/bus/event-conversion.js';
-import { ClusterError } from '../../core/errors.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { normalizeTopic } from '../../base/topic.js';
 import type {
   AppendOptions,
   AppendReceipt,

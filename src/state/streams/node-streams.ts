@@ -1,16 +1,16 @@
 import { findGivenMs } from '../../config/given-time.js';
-import { onAbort } from '../../core/abort-listener.js';
-import type { Clock } from '../../core/clock.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { type FailureClass, isFailover } from '../../core/failures.js';
-import { waitMaxMs } from '../../core/limits.js';
-import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
-import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
-import { partitionName } from '../../core/partition.js';
-import { findRendezvous } from '../../core/rendezvous.js';
-import { retry } from '../../core/time/retry.js';
-import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
+import { onAbort } from '../../base/abort-listener.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { type FailureClass, isFailover } from '../../base/failures.js';
+import { waitMaxMs } from '../../base/limits.js';
+import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import { partitionName } from '../../base/partition.js';
+import { findRendezvous } from '../../base/rendezvous.js';
+import { retry } from '../../base/time/retry.js';
+import { endsInTime, sleep, waitFor, waitUntil, within } from '../../base/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type {
   EventStream,

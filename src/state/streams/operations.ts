@@ -1,7 +1,7 @@
-import { ClusterError, readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { toJson } from '../../core/plain-json.js';
-import { normalizeTopic } from '../../core/topic.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { toJson } from '../../base/plain-json.js';
+import { normalizeTopic } from '../../base/topic.js';
 import { follow } from '../../host/operations/ask-nodes.js';
 import {
   boolean,
@@ -40,7 +40,7 @@ import { sequenceError } from './partitions/partition-sums.js';
 import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
-import { headersMax } from '../../core/limits.js';
+import { headersMax } from '../../base/limits.js';
 import { withTrace } from '../../host/operations/trace-headers.js';
 
 type Start = ConsumerReset['from'];

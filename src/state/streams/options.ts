@@ -1,5 +1,5 @@
-import { partitionsMax } from '../../core/partition.js';
-import { measurePattern } from '../../core/topic.js';
+import { partitionsMax } from '../../base/partition.js';
+import { measurePattern } from '../../base/topic.js';
 import type { Given } from '../../config/field.js';
 import {
   boolean,

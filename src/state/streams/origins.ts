@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ClusterError } from '../../base/errors.js';
 import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';

@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import { Alarm } from '../../core/time/alarm.js';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { Alarm } from '../../base/time/alarm.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 
 const retryMs = 1000;

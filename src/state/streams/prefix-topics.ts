@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
 import type { RecordBatch } from '../../io/storage/log.js';

@@ -1,4 +1,4 @@
-import { withoutUndefined } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
 import { readDefinition, textOf } from './definition.js';
 import type { KeptDefinition } from './keeping.js';

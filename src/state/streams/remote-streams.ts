@@ -1,7 +1,7 @@
 import { type CallerRetries, retriedByCaller, singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
-import { begun, ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
-import { isFailover } from '../../core/failures.js';
+import { begun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
+import { isFailover } from '../../base/failures.js';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
 import { packRecords } from './machine/packed-records.js';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
@@ -20,7 +20,7 @@ import type {
   StreamHost,
   Transfer,
 } from './stream-host.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Chunks that may be on their way to a reader: 512 KiB. */

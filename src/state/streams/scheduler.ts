@@ -1,9 +1,9 @@
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
-import { TimerQueue } from '../../core/time/timer-queue.js';
-import { dueNowMs } from '../../core/time/cautious-time.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { TimerQueue } from '../../base/time/timer-queue.js';
+import { dueNowMs } from '../../base/time/cautious-time.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
 import { PatientTable } from './patient-table.js';
 import { storedOrUnknown } from './stored-or-unknown.js';

@@ -1,10 +1,10 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import { findAddress } from '../../core/address.js';
+import { findAddress } from '../../base/address.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import type { Membership } from '../../cluster/membership/api.js';
-import type { Secrets } from '../../core/secrets.js';
-import { KeyLimit } from '../../core/time/rate-limit.js';
+import type { Secrets } from '../../base/secrets.js';
+import { KeyLimit } from '../../base/time/rate-limit.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 import { CopiedStreams } from './copies/copied-streams.js';
 import { answerMs, type CopyParts } from './copies/copy-context.js';

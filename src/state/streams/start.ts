@@ -1,4 +1,4 @@
-import { assert } from '../../core/assert.js';
+import { assert } from '../../base/assert.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf, copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';

@@ -1,7 +1,7 @@
 import { limitPatterns, patternsMax } from '../../cluster/access/pattern-size.js';
 import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import type {
   AppendOptions,
   AppendReceipt,

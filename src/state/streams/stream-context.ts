@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.js';
-import type { Logger } from '../../core/logger.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
 import type { HeapReading } from '../../cluster/access/heap-guard.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';

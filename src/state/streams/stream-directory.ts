@@ -1,9 +1,9 @@
-import { emptyBytes } from '../../core/bytes.js';
-import { readField } from '../../core/errors.js';
-import type { NodeId } from '../../core/ids.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { partitionName, partitionsMax } from '../../core/partition.js';
+import { emptyBytes } from '../../base/bytes.js';
+import { readField } from '../../base/errors.js';
+import type { NodeId } from '../../base/ids.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { partitionName, partitionsMax } from '../../base/partition.js';
 import type { CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';

@@ -1,5 +1,5 @@
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
-import type { ClusterError } from '../../core/errors.js';
+import type { ClusterError } from '../../base/errors.js';
 import type { NewRecord } from './machine/packed-records.js';
 import type { Chunk } from './machine/chunk.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { FoundLag } from '../../host/lags.js';
 import type { Log } from '../../io/storage/log.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';

@@ -1,6 +1,6 @@
-import { ByteWriter } from '../../core/bytes.js';
-import { begun, ClusterError, readField } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
+import { ByteWriter } from '../../base/bytes.js';
+import { begun, ClusterError, readField } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { ReceivedRecord } from './machine/packed-records.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';

@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../../core/clock.js';
-import { onGrid } from '../../core/time/grid.js';
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import { onGrid } from '../../base/time/grid.js';
 import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import type { HostedStream } from './hosted-stream.js';
 import { LimitedSeries } from './limited-series.js';

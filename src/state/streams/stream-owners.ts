@@ -1,6 +1,6 @@
-import type { Clock } from '../../core/clock.js';
-import { withoutUndefined } from '../../core/option-checks.js';
-import { findTenant } from '../../core/tenant-names.js';
+import type { Clock } from '../../base/clock.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { findTenant } from '../../base/tenant-names.js';
 import type { DataOwners } from '../../host/data-owners.js';
 import type { LogOptions, Logs } from '../../io/storage/log.js';
 import type { StreamDefinition } from './api.js';

@@ -1,9 +1,9 @@
 import { noHeaders, SharedEvent } from '../../cluster/bus/event.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { ClusterError, errorText } from '../../core/errors.js';
-import { LimitedLog } from '../../core/limited-log.js';
-import type { Logger } from '../../core/logger.js';
-import { findTopicPartition } from '../../core/partition.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.js';
+import { ClusterError, errorText } from '../../base/errors.js';
+import { LimitedLog } from '../../base/limited-log.js';
+import type { Logger } from '../../base/logger.js';
+import { findTopicPartition } from '../../base/partition.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';

@@ -1,11 +1,11 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, mayHaveRun, readField } from '../../core/errors.js';
+import { ClusterError, mayHaveRun, readField } from '../../base/errors.js';
 import type { Sinks } from '../sinks/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import { findPackedRecords } from './machine/packed-records.js';
 import type { LocalStreams } from './local-streams.js';
 import type { AppendResult, ChunkSource, MemberPort } from './stream-host.js';
-import { PushQueue } from '../../core/collections/push-queue.js';
+import { PushQueue } from '../../base/collections/push-queue.js';
 import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */

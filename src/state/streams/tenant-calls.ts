@@ -1,10 +1,10 @@
 import type { Tenant } from '../../cluster/access/tenant.js';
 import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
-import { ClusterError } from '../../core/errors.js';
-import { tenantSegmentsMax } from '../../core/limits.js';
-import { listPartitions } from '../../core/partition.js';
-import { findOwnName, findTenant } from '../../core/tenant-names.js';
-import { countPatternSegments } from '../../core/topic.js';
+import { ClusterError } from '../../base/errors.js';
+import { tenantSegmentsMax } from '../../base/limits.js';
+import { listPartitions } from '../../base/partition.js';
+import { findOwnName, findTenant } from '../../base/tenant-names.js';
+import { countPatternSegments } from '../../base/topic.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { AppendReceipt, StreamInfo } from './api.js';
 import type { StreamSettings } from './options.js';

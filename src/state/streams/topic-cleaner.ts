@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { CleanedRecords, Log } from '../../io/storage/log.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 

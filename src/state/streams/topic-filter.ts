@@ -1,4 +1,4 @@
-import { matchesPattern, measurePattern, topicToSegments } from '../../core/topic.js';
+import { matchesPattern, measurePattern, topicToSegments } from '../../base/topic.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 import type { LogBatch, RecordBatch } from '../../io/storage/log.js';

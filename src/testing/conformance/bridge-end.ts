@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { readField } from '../../core/errors.js';
+import { readField } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import type { BridgeInfo } from '../../features/bridges/api.js';
 import type { TestRunner, Waiter } from './suite.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../core/errors.js';
-import { type Random, SeededRandom } from '../../core/random.js';
+import { ClusterError } from '../../base/errors.js';
+import { type Random, SeededRandom } from '../../base/random.js';
 import type { Codec, LaneCodec } from '../../io/codec/api.js';
 import type { TestRunner } from './suite.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Address } from '../../core/address.js';
-import { must } from '../../core/assert.js';
+import type { Address } from '../../base/address.js';
+import { must } from '../../base/assert.js';
 import type {
   Connection,
   ConnectionEnd,
@@ -9,7 +9,7 @@ import type {
   ConnectionServer,
 } from '../../io/transport/connections.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
-import { sameBytes } from '../../core/bytes.js';
+import { sameBytes } from '../../base/bytes.js';
 
 /** Two networks that can reach each other, created for each test. */
 export interface ConnectionsFixture extends Waiter {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Address, addressToText } from '../../core/address.js';
-import { datagramBytesMax } from '../../core/limits.js';
+import { type Address, addressToText } from '../../base/address.js';
+import { datagramBytesMax } from '../../base/limits.js';
 import type { Datagrams, DatagramSocket } from '../../io/transport/datagrams.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 

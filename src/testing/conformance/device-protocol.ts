@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../core/random.js';
+import { SeededRandom } from '../../base/random.js';
 import type {
   DeviceClient,
   DeviceCommand,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../core/bytes.js';
-import type { PayloadView } from '../../core/payload-view.js';
-import { bytesToText } from '../../core/text.js';
+import { emptyBytes } from '../../base/bytes.js';
+import type { PayloadView } from '../../base/payload-view.js';
+import { bytesToText } from '../../base/text.js';
 import type {
   IncomingStream,
   Interaction,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { emptyBytes, sameBytes } from '../../core/bytes.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { emptyBytes, sameBytes } from '../../base/bytes.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import { streamErrorCodes } from '../../cluster/link/api.js';
 import { type LinksFixture, LinkPair, pattern, RecordingSink, request, textOf } from './link-pair.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';

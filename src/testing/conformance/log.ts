@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
 import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { memberMetadataBytesMax } from '../../core/limits.js';
+import { memberMetadataBytesMax } from '../../base/limits.js';
 import type { MemberEvent, Membership } from '../../cluster/membership/api.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../core/assert.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { must } from '../../base/assert.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type {
   ClientEnd,
   DeviceClient,

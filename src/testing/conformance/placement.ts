@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { ClusterError } from '../../core/errors.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { ClusterError } from '../../base/errors.js';
 import type { PlacedRole, Placement, PlacementRole, RoleInfo } from '../../state/placement/api.js';
 import { describeCases, type TestRunner, type Waiter } from './suite.js';
 

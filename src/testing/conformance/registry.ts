@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { after } from '../../core/clock.js';
-import { SeededRandom } from '../../core/random.js';
-import { sleep } from '../../core/time/waiting.js';
+import { after } from '../../base/clock.js';
+import { SeededRandom } from '../../base/random.js';
+import { sleep } from '../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';

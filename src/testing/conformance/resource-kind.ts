@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 import { openDocument } from '../../state/resources/api/open-document.js';
 import { readSources, refuseFaults } from '../../state/resources/read-sources.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';

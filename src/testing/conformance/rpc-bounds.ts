@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { call, channel, defineService, oneWay, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { sameBytes } from '../../core/bytes.js';
-import { mayHaveRun } from '../../core/errors.js';
-import { payloadBytesMax } from '../../core/limits.js';
+import { sameBytes } from '../../base/bytes.js';
+import { mayHaveRun } from '../../base/errors.js';
+import { payloadBytesMax } from '../../base/limits.js';
 import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { Waiter } from './suite.js';
 
 /** Two nodes with a link between them, created for each test. */

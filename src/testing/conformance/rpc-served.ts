@@ -11,7 +11,7 @@ import {
 } from '../../cluster/rpc/contract.js';
 import type { ServiceClient, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { fromCredit, withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { RpcFixture } from './rpc-fixture.js';
 
 const positive: NonNullable<MethodOptions<number, number>['input']> = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import { mayHaveRun } from '../../core/errors.js';
+import { mayHaveRun } from '../../base/errors.js';
 import { checkRpcBounds } from './rpc-bounds.js';
 import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js';
 import { sample, Served } from './rpc-served.js';

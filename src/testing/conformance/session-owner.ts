@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../core/assert.js';
-import { CancelSource } from '../../core/cancel.js';
+import { must } from '../../base/assert.js';
+import { CancelSource } from '../../base/cancel.js';
 import type { DeviceClient } from '../../features/devices/api/device.js';
 import type {
   SessionGrant,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/api/device.js';
 import { describeCases, type TestRunner } from './suite.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import type { StateStore, StateTable } from '../../io/storage/state-store.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 

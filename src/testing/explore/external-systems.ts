@@ -1,6 +1,6 @@
 import { types } from 'node:util';
-import { after } from '../../core/clock.js';
-import { cloneData, notData } from '../../core/data.js';
+import { after } from '../../base/clock.js';
+import { cloneData, notData } from '../../base/data.js';
 import type { External } from './program-test.js';
 import type { ProgramTime, ProgramTimer, SimProcess } from './program-time.js';
 import { errorToLine, type StoryLine, valueToText } from './story.js';

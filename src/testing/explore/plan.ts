@@ -1,4 +1,4 @@
-import { pickRandom, type Random } from '../../core/random.js';
+import { pickRandom, type Random } from '../../base/random.js';
 
 /**
  * What can happen to a node.

@@ -1,4 +1,4 @@
-import { must } from '../../core/assert.js';
+import { must } from '../../base/assert.js';
 import type { Connections } from '../../io/transport/connections.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import type { NodeOptions } from '../../node/options/node-options.js';

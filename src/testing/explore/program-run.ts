@@ -1,11 +1,11 @@
 import { types } from 'node:util';
 import { isSystemService } from '../../cluster/access/system-names.js';
 import type { ServerInterceptor } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../core/errors.js';
-import { completeLogger, createLogger, type Logger, silentLogger } from '../../core/logger.js';
-import { pickRandom, type Random } from '../../core/random.js';
-import { every } from '../../core/time/every.js';
-import { endsInTime, within } from '../../core/time/waiting.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { completeLogger, createLogger, type Logger, silentLogger } from '../../base/logger.js';
+import { pickRandom, type Random } from '../../base/random.js';
+import { every } from '../../base/time/every.js';
+import { endsInTime, within } from '../../base/time/waiting.js';
 import { adaptLogger } from '../../io/nodejs/choose-logger.js';
 import type { NodeOptions } from '../../node/options/node-options.js';
 import { Sandbox, type Sandboxed } from '../real-sandbox.js';

@@ -1,6 +1,6 @@
 import { callback, code, fields, having, map } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import type { NodeOptions } from '../../node/options/node-options.js';
 

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../../core/clock.js';
-import type { Random } from '../../core/random.js';
+import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
 import type { Simulator } from '../simulator.js';
 
 /** One life of a node, or the test itself. */

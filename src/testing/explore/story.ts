@@ -1,8 +1,8 @@
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inspect, stripVTControlCharacters } from 'node:util';
-import { errorText, readField } from '../../core/errors.js';
-import { toFrames } from '../../core/handler-bugs.js';
+import { errorText, readField } from '../../base/errors.js';
+import { toFrames } from '../../base/handler-bugs.js';
 
 /** One thing that has happened in a run. */
 export interface StoryLine {

@@ -7,7 +7,7 @@ import type { Imported } from '../../../src/cli/import/import-format.js';
 import { mosquittoFormat } from '../../../src/cli/import/mosquitto-format.js';
 import { configFileFields } from '../../../src/cli/config-fields.js';
 import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
 
 function convert(text: string, others: Readonly<Record<string, string>> = {}): Promise<Imported> {

@@ -4,7 +4,7 @@ import { parseAllDocuments } from 'yaml';
 import { type HoconValue, readHocon } from '../../../src/cli/import/hocon.js';
 import { documentsToYaml } from '../../../src/cli/import/import-file.js';
 import { nanomqFormat } from '../../../src/cli/import/nanomq-format.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import { BridgeLab } from '../../features/bridges/bridge-lab.js';
 

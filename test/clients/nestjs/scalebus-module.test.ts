@@ -15,7 +15,7 @@ import {
 import { clientToken, InjectClient, InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
 import { z } from 'zod';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { startHttpApp } from './http-app.js';
 
 const names = defineService('names', { version: '1.0.0', methods: { own: call<void, string>() } });

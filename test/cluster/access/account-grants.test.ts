@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { noRights } from '../../../src/cluster/access/account-access.js';
 import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
-import { matchesSegments, parsePattern } from '../../../src/core/topic.js';
+import { matchesSegments, parsePattern } from '../../../src/base/topic.js';
 import { levelsCover, levelsOverlap } from '../../../src/io/mqtt/machine/topic-filter.js';
 
 const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>

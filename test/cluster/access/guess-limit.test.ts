@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { GuessLimit, type LoginTry, type RefusedLogin } from '../../../src/cluster/access/guess-limit.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { textToBytes } from '../../../src/core/text.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { findAddress } from '../../../src/core/address.js';
-import { must } from '../../../src/core/assert.js';
-import { readField } from '../../../src/core/errors.js';
+import { findAddress } from '../../../src/base/address.js';
+import { must } from '../../../src/base/assert.js';
+import { readField } from '../../../src/base/errors.js';
 import { runningBrokersOf } from '../../../src/features/broker/running-brokers.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { connectPacket } from '../../features/broker/gateway/mqtt-fixture.js';

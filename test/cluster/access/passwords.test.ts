@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isPasswordHash, Passwords } from '../../../src/cluster/access/passwords.js';
-import type { Scrypt } from '../../../src/core/secrets.js';
-import { textToBytes } from '../../../src/core/text.js';
+import type { Scrypt } from '../../../src/base/secrets.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { nodeScrypt } from '../../../src/io/nodejs/node-scrypt.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 

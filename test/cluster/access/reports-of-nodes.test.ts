@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
-import { CancelSource } from '../../../src/core/cancel.js';
-import { Pending } from '../../../src/core/pending.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { CancelSource } from '../../../src/base/cancel.js';
+import { Pending } from '../../../src/base/pending.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
 import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
 import { KeptOutputs } from '../../../src/features/rules/kept-outputs.js';

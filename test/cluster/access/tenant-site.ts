@@ -4,9 +4,9 @@ import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import type { ConsoleApp } from '../../../src/console/console-app.js';
 import type { Answer } from '../../../src/console/http-message.js';
 import { openConsole } from '../../../src/console/open-console.js';
-import { must } from '../../../src/core/assert.js';
-import { CancelSource } from '../../../src/core/cancel.js';
-import { textToBytes } from '../../../src/core/text.js';
+import { must } from '../../../src/base/assert.js';
+import { CancelSource } from '../../../src/base/cancel.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
@@ -14,7 +14,7 @@ import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
-import { findAddress } from '../../../src/core/address.js';
+import { findAddress } from '../../../src/base/address.js';
 import { sentToText } from '../../console/sent-text.js';
 
 /** The key of every account. */

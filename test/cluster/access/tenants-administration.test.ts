@@ -5,12 +5,12 @@ import { toTenantDeps } from '../../../src/features/rules/cluster/tenant-rules.j
 import type { HttpRequest, RuleServices } from '../../../src/features/rules/api/rule-services.js';
 import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
-import { CancelSource } from '../../../src/core/cancel.js';
-import { must } from '../../../src/core/assert.js';
+import { CancelSource } from '../../../src/base/cancel.js';
+import { must } from '../../../src/base/assert.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
-import { finishNow } from '../../../src/core/time/slices.js';
-import { TurnBudget } from '../../../src/core/time/turn-budget.js';
+import { finishNow } from '../../../src/base/time/slices.js';
+import { TurnBudget } from '../../../src/base/time/turn-budget.js';
 import { LongValues } from '../../../src/console/clients/long-values.js';
 import { SocketFrame } from '../../../src/console/clients/socket-frame.js';
 import { SocketSession } from '../../../src/console/clients/socket-session.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { toEmbeddedSettings } from '../../../src/features/history/embedded/embedded-settings.js';
 import { findNodeDefinition } from '../../../src/features/history/history-definition.js';
 import { hostOf } from '../../../src/host/host-of.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
-import { readField } from '../../../src/core/errors.js';
-import { toLoginName } from '../../../src/core/tenant-names.js';
+import { readField } from '../../../src/base/errors.js';
+import { toLoginName } from '../../../src/base/tenant-names.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { concernsOf } from '../../../src/host/concerns.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { OwnedNames } from '../../../src/features/broker/access/owned-names.js';
 import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.js';
 import { leave, message } from '../../features/broker/broker-fixture.js';

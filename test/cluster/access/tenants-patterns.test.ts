@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
 import { noRights } from '../../../src/cluster/access/account-access.js';
-import { PlainPattern } from '../../../src/core/topic.js';
+import { PlainPattern } from '../../../src/base/topic.js';
 import { findHint } from '../../../src/features/rules/check/rule-hints.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { RemovedDevices } from '../../../src/features/rules/state/removed-devices.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { subscribe, TenantSite } from './tenant-site.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
-import { toClusterName } from '../../../src/core/tenant-names.js';
+import { readField } from '../../../src/base/errors.js';
+import { toClusterName } from '../../../src/base/tenant-names.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { key, subscribe, TenantSite } from './tenant-site.js';

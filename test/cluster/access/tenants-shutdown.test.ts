@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
-import { must } from '../../../src/core/assert.js';
-import { after } from '../../../src/core/clock.js';
-import { readField } from '../../../src/core/errors.js';
+import { must } from '../../../src/base/assert.js';
+import { after } from '../../../src/base/clock.js';
+import { readField } from '../../../src/base/errors.js';
 import { runningBrokersOf } from '../../../src/features/broker/running-brokers.js';
 import type { UsageReport } from '../../../src/state/resources/tenants/tenant-wires.js';
 import { message } from '../../features/broker/broker-fixture.js';

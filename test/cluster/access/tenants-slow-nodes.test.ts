@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { busRootOf } from '../../../src/core/tenant-names.js';
+import { busRootOf } from '../../../src/base/tenant-names.js';
 import { partsOf } from '../../../src/state/placement/feature.js';
 import { NodePlacement } from '../../../src/state/placement/node-placement.js';
 import { ResourceRunner } from '../../../src/state/resources/resource-runner.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';

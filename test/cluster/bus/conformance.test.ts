@@ -1,5 +1,5 @@
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { checkBus } from './conformance/bus.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
 import { Simulator } from '../../../src/testing/simulator.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { SubscribeOptions } from '../../../src/cluster/bus/api.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { createLogger, type LogFields } from '../../../src/core/logger.js';
+import { createLogger, type LogFields } from '../../../src/base/logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the warning of a full subscription', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/core/clock.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { after } from '../../../src/base/clock.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import {
   type BusSubscription,
   groupStrategies,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { after } from '../../../src/core/clock.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { after } from '../../../src/base/clock.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TestCluster } from './three-nodes.js';
 

@@ -4,9 +4,9 @@ import { awaitedHandler } from '../../../src/cluster/bus/bypass.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import type { EventBus, EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
 import { decodeWith } from '../../../src/cluster/bus/schema.js';
-import { CancelSource } from '../../../src/core/cancel.js';
-import type { ClusterError } from '../../../src/core/errors.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { CancelSource } from '../../../src/base/cancel.js';
+import type { ClusterError } from '../../../src/base/errors.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { type BusEvent, type BusFault, groupStrategies, type OverflowPolicy } from '../../../src/cluster/bus/api.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

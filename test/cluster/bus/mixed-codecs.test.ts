@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createMsgpackCodec, shapesCapability } from '../../../src/io/codec/msgpack-codec.js';
-import { ByteReader } from '../../../src/core/bytes.js';
+import { ByteReader } from '../../../src/base/bytes.js';
 import type { LaneCodec } from '../../../src/io/codec/api.js';
 import { TestCluster } from './three-nodes.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../../src/core/limits.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../../src/base/limits.js';
 import type { ConfirmLevel, PublishOptions } from '../../../src/cluster/bus/api.js';
 import { TestCluster } from './three-nodes.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { BusFault, GroupStrategy } from '../../../src/cluster/bus/api.js';
 import { TestCluster } from './three-nodes.js';
 

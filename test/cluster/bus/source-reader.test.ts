@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { Subject } from 'rxjs';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
 import { fromCredit } from '../../../src/cluster/rpc/sources.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TestCluster } from './three-nodes.js';

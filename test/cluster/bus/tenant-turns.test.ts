@@ -5,7 +5,7 @@ import {
   TenantTurns,
   turnDeliveriesMax,
 } from '../../../src/cluster/bus/tenant-turns.js';
-import { after, type Clock } from '../../../src/core/clock.js';
+import { after, type Clock } from '../../../src/base/clock.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the turns of tenants', () => {

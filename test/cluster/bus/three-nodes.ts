@@ -4,7 +4,7 @@ import type { EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
 import type { BusHooks } from '../../../src/cluster/bus/hooks.js';
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { type Logger, silentLogger } from '../../../src/core/logger.js';
+import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import type { LaneCodec } from '../../../src/io/codec/api.js';
 import type { Metrics } from '../../../src/io/metrics/api.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ByteWriter, emptyBytes } from '../../../src/core/bytes.js';
-import { headersMax } from '../../../src/core/limits.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { ByteWriter, emptyBytes } from '../../../src/base/bytes.js';
+import { headersMax } from '../../../src/base/limits.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { Gap } from '../../../src/cluster/bus/api.js';
 import type { Stream } from '../../../src/cluster/link/api.js';
 import {

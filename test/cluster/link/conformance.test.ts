@@ -1,4 +1,4 @@
-import { addressToText } from '../../../src/core/address.js';
+import { addressToText } from '../../../src/base/address.js';
 import { checkLinks } from '../../../src/testing/conformance/links.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
 import { MemoryLinks } from '../../../src/testing/memory-links.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { addressToText } from '../../../src/core/address.js';
-import { must } from '../../../src/core/assert.js';
-import { emptyBytes } from '../../../src/core/bytes.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { SeededRandom } from '../../../src/core/random.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { addressToText } from '../../../src/base/address.js';
+import { must } from '../../../src/base/assert.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { SeededRandom } from '../../../src/base/random.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import type { IncomingStream, StreamSink } from '../../../src/cluster/link/api.js';
 import { Dial, type DialOutcome } from '../../../src/cluster/link/dial.js';
 import { type HelloDeps, introduce } from '../../../src/cluster/link/hello-dialer.js';

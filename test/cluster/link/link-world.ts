@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { type Address, addressToText } from '../../../src/core/address.js';
-import type { Clock } from '../../../src/core/clock.js';
-import { type LogFields, type Logger, silentLogger } from '../../../src/core/logger.js';
-import { type Random, SeededRandom } from '../../../src/core/random.js';
+import { type Address, addressToText } from '../../../src/base/address.js';
+import type { Clock } from '../../../src/base/clock.js';
+import { type LogFields, type Logger, silentLogger } from '../../../src/base/logger.js';
+import { type Random, SeededRandom } from '../../../src/base/random.js';
 import type { Connection, Connections } from '../../../src/io/transport/connections.js';
-import type { Secrets } from '../../../src/core/secrets.js';
+import type { Secrets } from '../../../src/base/secrets.js';
 import type { LinkEvent } from '../../../src/cluster/link/api.js';
 import type { EngineFactory } from '../../../src/cluster/link/link-engine.js';
 import { LinkManager } from '../../../src/cluster/link/link-manager.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { emptyBytes } from '../../../src/core/bytes.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
 import { EnginePair, pattern, Recorder, text } from './machine/engine-pair.js';
 
 describe('lone calls', () => {

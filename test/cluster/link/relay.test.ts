@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { must } from '../../../src/base/assert.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js';
 import type { Link } from '../../../src/cluster/link/api.js';
 import { relayCapability } from '../../../src/cluster/link/relay.js';

@@ -4,7 +4,7 @@ import { type EngineOptions, resolveEngineOptions } from '../../../src/cluster/l
 import { SlabPool } from '../../../src/cluster/link/machine/send-buffer.js';
 import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.js';
 import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.js';
-import { emptyBytes } from '../../../src/core/bytes.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
 import { now, pattern, Recorder, setup, Side } from './machine/engine-pair.js';
 
 /** Our engine, which sends fragments, dials one of rsocket-js that takes payloads of 200 kB. */

@@ -1,5 +1,5 @@
-import { after } from '../../../src/core/clock.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { after } from '../../../src/base/clock.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { StaticMembership } from '../../../src/cluster/membership/static-membership.js';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
 import { checkMembership } from '../../../src/testing/conformance/membership.js';

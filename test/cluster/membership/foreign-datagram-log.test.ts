@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 const [key, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { spreadBytesMax } from '../../../src/core/limits.js';
+import { spreadBytesMax } from '../../../src/base/limits.js';
 import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('what users gossip', function suite() {

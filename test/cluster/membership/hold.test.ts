@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/core/clock.js';
+import { after } from '../../../src/base/clock.js';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
 import type { MemberLife } from '../../../src/cluster/membership/machine/catalogue.js';
 import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.js';

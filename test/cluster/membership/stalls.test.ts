@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../../src/core/random.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('a member that stands still', () => {

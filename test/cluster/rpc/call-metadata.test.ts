@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
-import { wireVersion } from '../../../src/core/limits.js';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { wireVersion } from '../../../src/base/limits.js';
 import { readCallMetadata, type Route, writeCallMetadata } from '../../../src/cluster/rpc/call-metadata.js';
 import { readCompositeMetadata, writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.js';
 import { fuzzRuns } from '../../fuzz-runs.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { ClusterNode } from '../../../src/index.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

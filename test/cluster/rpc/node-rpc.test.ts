@@ -5,10 +5,10 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
 import type { RpcStream } from '../../../src/cluster/rpc/service-types.js';
-import { must } from '../../../src/core/assert.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { type LogFields, silentLogger } from '../../../src/core/logger.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { must } from '../../../src/base/assert.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

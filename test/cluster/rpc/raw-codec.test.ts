@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.js';
-import { PayloadView } from '../../../src/core/payload-view.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { PayloadView } from '../../../src/base/payload-view.js';
+import { ClusterError } from '../../../src/base/errors.js';
 
 describe('raw codec', () => {
   it('copies decoded bytes of any length, each to its own memory', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { retriedByCaller } from '../../../src/cluster/rpc/machine/retry-policy.js';
-import { isFailover, isOverload } from '../../../src/core/failures.js';
+import { isFailover, isOverload } from '../../../src/base/failures.js';
 import { call, ClusterError, defineService, stream } from '../../../src/index.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

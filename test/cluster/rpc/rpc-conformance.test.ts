@@ -4,7 +4,7 @@ import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
 import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { SimNetwork } from '../../../src/testing/sim-network.js';
 import { Simulator } from '../../../src/testing/simulator.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 import { lan } from '../../../src/cluster/membership/node-profiles.js';

@@ -13,7 +13,7 @@ import { traceCapability } from '../../../src/cluster/rpc/call-metadata.js';
 import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
 import { traceCalls } from '../../../src/cluster/rpc/trace-calls.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'mocha';
-import { type Clock, toMonotonicMs, toWallMs } from '../../../src/core/clock.js';
+import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
 import { TurnClock } from '../../../src/cluster/rpc/turn-clock.js';
 
 describe('turn clock', () => {

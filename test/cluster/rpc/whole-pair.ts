@@ -1,5 +1,5 @@
-import { must } from '../../../src/core/assert.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { must } from '../../../src/base/assert.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { type RunningParts, startParts, stopParts } from '../../../src/node/assemble.js';
 import type { NodeEnvironment } from '../../../src/host/environment.js';
 import { createOptionSources } from '../../../src/node/node-environment.js';

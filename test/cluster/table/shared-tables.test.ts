@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
 import type { SharedTable } from '../../../src/cluster/table/api.js';
 import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';

@@ -1,5 +1,5 @@
 import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
 import { checkTables, type TablesFixture } from './tables-conformance.js';
 import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';

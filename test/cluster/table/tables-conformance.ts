@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import type { NodeId } from '../../../src/core/ids.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import type { NodeId } from '../../../src/base/ids.js';
 import type { SharedTable, Tables } from '../../../src/cluster/table/api.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.js';
 

@@ -3,10 +3,10 @@ import { EventEmitter } from 'node:events';
 import { Server } from 'node:http';
 import { Socket } from 'node:net';
 import { ConsolePort, requestMs } from '../../../src/console/access/console-port.js';
-import { must } from '../../../src/core/assert.js';
-import type { Clock } from '../../../src/core/clock.js';
-import { findIpRange, type IpRange } from '../../../src/core/ip-range.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { must } from '../../../src/base/assert.js';
+import type { Clock } from '../../../src/base/clock.js';
+import { findIpRange, type IpRange } from '../../../src/base/ip-range.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { Simulator } from '../../../src/testing/index.js';
 import { SpentClock } from '../../spent-clock.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { FleetDay, minuteMs, toColumns } from '../../../src/console/fleet/fleet-day.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 
 describe('the last day of the fleet', () => {
   it('has the newest 1,440 minutes, and none of the future', () => {

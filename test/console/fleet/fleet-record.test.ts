@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { defineService } from '../../../src/cluster/rpc/contract.js';
 import { serveConsole } from '../../../src/console/console-service.js';
 import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.js';
-import { every } from '../../../src/core/time/every.js';
+import { every } from '../../../src/base/time/every.js';
 import type { NodeOptions } from '../../../src/index.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

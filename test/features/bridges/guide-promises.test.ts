@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { parse } from 'yaml';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { settleLoading } from '../../settle-loading.js';

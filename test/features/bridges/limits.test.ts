@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { Environment } from '@marcbachmann/cel-js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
 import type { BridgeContext, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { bridgeEnds } from '../../../src/features/bridges/bridge-ends.js';
 import { type BridgeFile, readBridge } from '../../../src/features/bridges/file/read-bridge.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { BusEvent } from '../../../src/cluster/bus/api.js';
 import { metaHeader } from '../../../src/cluster/rpc/context-meta.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { BridgeLab } from './bridge-lab.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { Pending } from '../../../src/core/pending.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { Pending } from '../../../src/base/pending.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { BridgeLab } from './bridge-lab.js';
 
 const common = { protoVer: 4, cleanStart: true, backup_server: [], sendTimeout: '20s', backoffMax: '1s' };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import type { BridgeEnd, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { BridgeLab } from './bridge-lab.js';

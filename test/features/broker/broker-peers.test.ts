@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StreamSink } from '../../../src/cluster/link/api.js';
-import type { Clock } from '../../../src/core/clock.js';
-import type { PayloadView } from '../../../src/core/payload-view.js';
+import type { Clock } from '../../../src/base/clock.js';
+import type { PayloadView } from '../../../src/base/payload-view.js';
 import { type BrokerLinks, BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
 import { encode } from '../../../src/features/broker/machine/slot/layout.js';
 import { replyLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';

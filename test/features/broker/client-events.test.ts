@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { join, put, startBrokers as startWithDevices } from '../devices/network/listeners/fleet-site.js';
 import { Site } from '../devices/network/listeners/site.js';
 import { BrokerFixture, leave, message } from './broker-fixture.js';

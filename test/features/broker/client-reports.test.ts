@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { clientToLines } from '../../../src/features/broker/commands/client-lines.js';
 import { brokerContract } from '../../../src/features/broker/operations.js';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { every } from '../../../src/core/time/every.js';
+import { every } from '../../../src/base/time/every.js';
 import { findWillFaults } from '../../../src/features/broker/sim/sessions-checker.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';

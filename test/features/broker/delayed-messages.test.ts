@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { findDelayedTopic } from '../../../src/features/broker/machine/delayed-topic.js';
 import { toEnvelope } from '../../../src/features/broker/machine/slot/slot-delayed.js';
 import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { TopicMount } from '../../../src/features/broker/topic-mount.js';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
 import { apply, createSlot, messageOf, startMs } from './machine/slot-fixture.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { Pending } from '../../../src/core/pending.js';
+import { Pending } from '../../../src/base/pending.js';
 import type { BrokerAdmission } from '../../../src/features/broker/access.js';
 import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 import { connectPacket } from './gateway/mqtt-fixture.js';

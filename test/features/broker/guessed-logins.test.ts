@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import type { IConnectPacket } from 'mqtt-packet';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Usage } from '../../../src/cluster/access/usage.js';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { HeldTopics, type HeldTopicsDeps } from '../../../src/features/broker/cluster/held-topics.js';
 import type { HeldRequest } from '../../../src/features/broker/machine/slot/commands.js';
 import { decode, encode } from '../../../src/features/broker/machine/slot/layout.js';

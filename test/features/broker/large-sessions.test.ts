@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { BrokerFixture, leave, message } from './broker-fixture.js';
 import { connect, otherNode, publish, startBrokers } from './cluster-fixture.js';
 

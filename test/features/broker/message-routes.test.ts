@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { MessageRoutes, type MessageRoutesDeps } from '../../../src/features/broker/cluster/message-routes.js';
 import type { JobRecord } from '../../../src/features/broker/machine/slot/records.js';
 import { codes } from '../../../src/io/mqtt/machine/reason-codes.js';

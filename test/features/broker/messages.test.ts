@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IPublishPacket } from 'mqtt-packet';
 import type { BusEvent } from '../../../src/cluster/bus/api.js';
-import { toWallMs } from '../../../src/core/clock.js';
+import { toWallMs } from '../../../src/base/clock.js';
 import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
 import type { RawClient } from './gateway/mqtt-fixture.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
 import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { mqttBrokerFields } from '../../../src/features/broker/options.js';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
 import { connect, startBrokers } from './cluster-fixture.js';

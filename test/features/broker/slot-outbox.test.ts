@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Pending } from '../../../src/core/pending.js';
+import { Pending } from '../../../src/base/pending.js';
 import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
 import { SlotOutbox } from '../../../src/features/broker/cluster/slot-outbox.js';
 import { done, type PeerReply } from '../../../src/features/broker/machine/slot/commands.js';

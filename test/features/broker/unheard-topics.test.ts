@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';

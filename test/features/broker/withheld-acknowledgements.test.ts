@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { BrokerFixture, message } from './broker-fixture.js';
 import { connect, startBrokers } from './cluster-fixture.js';
 

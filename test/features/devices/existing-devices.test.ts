@@ -1,6 +1,6 @@
 /** The files and messages of the tutorial on a simulated node, where a stop can last for hours. The package test types its commands. */
 import assert from 'node:assert/strict';
-import { toClusterName } from '../../../src/core/tenant-names.js';
+import { toClusterName } from '../../../src/base/tenant-names.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../src/core/errors.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
-import { must } from '../../../src/core/assert.js';
-import type { Address } from '../../../src/core/address.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
+import { must } from '../../../src/base/assert.js';
+import type { Address } from '../../../src/base/address.js';
 import type {
   CloseReason,
   DeviceClient,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
 import { startRules } from '../../../src/features/rules/node-rules.js';

@@ -1,7 +1,7 @@
-import { CancelSource, type CancelToken } from '../../../src/core/cancel.js';
-import { after, type Clock } from '../../../src/core/clock.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { PushQueue } from '../../../src/core/collections/push-queue.js';
+import { CancelSource, type CancelToken } from '../../../src/base/cancel.js';
+import { after, type Clock } from '../../../src/base/clock.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { PushQueue } from '../../../src/base/collections/push-queue.js';
 import {
   matchesSegments,
   normalizeTopic,
@@ -9,7 +9,7 @@ import {
   readCaptures,
   type TopicPattern,
   topicToSegments,
-} from '../../../src/core/topic.js';
+} from '../../../src/base/topic.js';
 import type {
   BusApi,
   BusEvent,

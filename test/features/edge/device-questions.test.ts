@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Account } from '../../../src/cluster/access/options.js';
-import { readField } from '../../../src/core/errors.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { readField } from '../../../src/base/errors.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import type { TransportMessage } from '../../../src/features/devices/api/device.js';
 import { SimDevice, SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import { questionHandlers } from '../../../src/features/edge/questions/question-handlers.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
-import { SeededRandom } from '../../../src/core/random.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { SeededRandom } from '../../../src/base/random.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
 import { Concerns } from '../../../src/host/concerns.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';

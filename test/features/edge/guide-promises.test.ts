@@ -1,7 +1,7 @@
 /** The examples and statements of the guide to edges that belong to no other test. */
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { bytesToText } from '../../../src/core/text.js';
+import { bytesToText } from '../../../src/base/text.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { EdgePair } from './edge-pair.js';
 
 const feed = defineService('feed', {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { BusEvent } from '../../../src/cluster/bus/api.js';
 import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { SharedDecoder } from '../../../src/io/codec/msgpack-lane.js';
 import { MsgpackScanner } from '../../../src/io/codec/msgpack-scan.js';

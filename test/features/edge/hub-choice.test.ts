@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { readField } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { EventStream } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

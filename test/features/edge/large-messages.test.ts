@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/core/errors.js';
-import { findAccountPayloadMax } from '../../../src/core/limits.js';
+import { readField } from '../../../src/base/errors.js';
+import { findAccountPayloadMax } from '../../../src/base/limits.js';
 import type { Codec } from '../../../src/io/codec/api.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { SharedEncoder } from '../../../src/io/codec/msgpack-lane.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { packMessage } from '../../../src/features/edge/pack-message.js';
 import { takePackedPart } from '../../../src/io/codec/packed-parts.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';

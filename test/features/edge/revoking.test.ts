@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { PushQueue } from '../../../src/core/collections/push-queue.js';
+import { PushQueue } from '../../../src/base/collections/push-queue.js';
 import { openHubLink } from '../../../src/features/edge/hub-link.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { seededSecrets } from '../../../src/testing/sim-cluster.js';
 import { EdgePair } from './edge-pair.js';

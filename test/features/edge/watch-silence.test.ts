@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { readField } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { watchSilence } from '../../../src/features/edge/watch-silence.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { Simulator } from '../../../src/testing/simulator.js';

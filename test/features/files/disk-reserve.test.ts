@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { readField } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { hashAll, hashOf, inPieces, makeBytes, mebibyte } from './file-fixture.js';
 

@@ -1,5 +1,5 @@
 import { createCipheriv, createHash } from 'node:crypto';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { deviceServices, type FilePart } from '../../../src/features/devices/api/device-services.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../src/index.js';

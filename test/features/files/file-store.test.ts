@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { must } from '../../../src/base/assert.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { FileInfo, Files } from '../../../src/features/files/api.js';
 import { filesRef } from '../../../src/features/files/files-ref.js';
 import { partBytes, wires } from '../../../src/features/files/wires.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { hubAccessOf } from '../../../src/features/edge/api/hub-files.js';
 import type { FilesOptions, SignedFile } from '../../../src/features/files/api.js';
 import { EdgePair } from '../edge/edge-pair.js';

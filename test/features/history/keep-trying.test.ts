@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { keepTrying } from '../../../src/features/history/keep-trying.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

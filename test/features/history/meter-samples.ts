@@ -1,5 +1,5 @@
-import { advance, type Meter, undo } from '../../../src/core/meter.js';
-import { pickRandom, type Random } from '../../../src/core/random.js';
+import { advance, type Meter, undo } from '../../../src/base/meter.js';
+import { pickRandom, type Random } from '../../../src/base/random.js';
 
 /** A reading of a meter. */
 export type Sample = readonly [timeMs: number, value: number];

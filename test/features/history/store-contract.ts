@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../src/core/cancel.js';
-import { pickRandom, SeededRandom } from '../../../src/core/random.js';
-import { topicSegment } from '../../../src/core/topic.js';
+import { CancelSource } from '../../../src/base/cancel.js';
+import { pickRandom, SeededRandom } from '../../../src/base/random.js';
+import { topicSegment } from '../../../src/base/topic.js';
 import { nameToRef } from '../../../src/features/devices/api/device-names.js';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../../../src/features/history/api.js';
 import type {

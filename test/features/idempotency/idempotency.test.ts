@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
 import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.js';
 import { valueToText } from '../../../src/features/idempotency/value-to-text.js';
 import {

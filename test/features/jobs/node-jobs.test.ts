@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { must } from '../../../src/core/assert.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { must } from '../../../src/base/assert.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type {
   ActiveJobRun,
   DefinedJob,

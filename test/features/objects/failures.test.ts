@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/core/clock.js';
+import { after } from '../../../src/base/clock.js';
 import { defineObject } from '../../../src/index.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';

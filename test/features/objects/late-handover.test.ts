@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { counter, ObjectNodes } from './object-nodes.js';
 
 describe('a handover that does not end in time', () => {

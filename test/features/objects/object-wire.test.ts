@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.js';
 import { anyCharacter } from '../../any-character.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { afterFailure } from '../../../src/features/objects/planned-calls.js';
 
 describe('a reminder that fails', () => {

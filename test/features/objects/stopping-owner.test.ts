@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { defineObject, type KeyedObject } from '../../../src/index.js';
 import { ObjectNodes, upTo } from './object-nodes.js';
 

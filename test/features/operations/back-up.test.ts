@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { createWork } from '../../../src/cli/command-work.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { backUp } from '../../../src/features/operations/commands/back-up.js';
 import { type NodeCondition, operationsContract } from '../../../src/features/operations/operations-contract.js';
 import type { GuestNode, MemberView } from '../../../src/host/commands/guest-node.js';

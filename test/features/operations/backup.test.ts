@@ -5,7 +5,7 @@ import { operate } from '../../../src/features/operations/operations-contract.js
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
 import { BusyCluster, nodes } from './busy-cluster.js';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { writeRestoreNote } from '../../../src/host/restore-note.js';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';

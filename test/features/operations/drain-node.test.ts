@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { ClusterError, type ErrorCode } from '../../../src/core/errors.js';
+import { ClusterError, type ErrorCode } from '../../../src/base/errors.js';
 import { drainNode } from '../../../src/features/operations/commands/drain-node.js';
 import type { GuestWork } from '../../../src/host/commands/command.js';
 

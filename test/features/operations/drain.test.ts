@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { startVoters } from '../../state/registry/embedded/voter-cluster.js';

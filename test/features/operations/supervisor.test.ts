@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
-import { ClusterError } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { toProcessOptions } from '../../../src/node/processes/process-options.js';
 import { countProcesses } from '../../../src/node/processes/supervise.js';
 import { Supervisor } from '../../../src/node/processes/supervisor.js';

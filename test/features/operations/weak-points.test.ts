@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { type Logger, silentLogger } from '../../../src/core/logger.js';
+import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
 import { concernsOf, mergeWeakPoints } from '../../../src/host/concerns.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';

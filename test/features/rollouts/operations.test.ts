@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { makeCommandLine } from '../../cli/cli-fixture.js';
 import { key, publish, subscribe, TenantSite } from '../../cluster/access/tenant-site.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { messageHoldOf } from '../../../src/features/devices/api/message-hold.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import { extend } from '../../../src/features/rollouts/firmware-service.js';

@@ -1,4 +1,4 @@
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import type { DeviceProtocol } from '../../../src/features/devices/api/device.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.js';

@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict';
-import { toMonotonicMs } from '../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../src/base/clock.js';
 import { CompiledCapacity } from '../../../src/features/rules/compiled-capacity.js';
 import { HeapShare } from '../../../src/features/rules/fields/rule-weight.js';
 import { createRuleKind } from '../../../src/features/rules/kinds.js';

@@ -1,7 +1,7 @@
 /** Statements of the guides to rules and alarms that no example block shows. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
 import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';

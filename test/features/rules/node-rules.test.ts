@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Pending } from '../../../src/core/pending.js';
+import { Pending } from '../../../src/base/pending.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../../src/node/create-node.js';

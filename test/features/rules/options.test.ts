@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { fieldToSchema } from '../../../src/config/json-schema.js';
 import type { RuleSteps } from '../../../src/features/rules/api.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import { documentKinds } from '../../../src/features/rules/kinds.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import type { RuleExtensions } from '../../../src/features/rules/api.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';

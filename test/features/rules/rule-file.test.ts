@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { faultsToError, faultToText } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { createRuleCounters } from '../../../src/features/rules/rule-counters.js';
 import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.js';

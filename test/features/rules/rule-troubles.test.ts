@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { RuleMonitor } from '../../../src/features/rules/rule-monitor.js';
 import { concernsOf } from '../../../src/host/concerns.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
 import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
 import { findAllBlocks, readNamedBlock } from '../../docs/snippets.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
-import { toJson } from '../../../src/core/plain-json.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { toJson } from '../../../src/base/plain-json.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
 import { runTrial, type TrialSetup } from '../../../src/features/rules/trial/rule-trial.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClusterError } from '../../../src/core/errors.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import { Collection } from '../../../src/features/shared/collection.js';
 import { Replica } from '../../../src/features/shared/replica.js';
 import { findRecord } from '../../../src/features/shared/shared-record.js';

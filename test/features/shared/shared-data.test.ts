@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { readFileSync } from 'node:fs';
 import type { Observable } from 'rxjs';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { SharedData } from '../../../src/features/shared/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { shared } from '../../../src/features/shared/feature.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { groupOnlyCapability } from '../../../src/cluster/bus/bypass-mark.js';
 import { defineService, oneWay } from '../../../src/cluster/rpc/contract.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import type { Metrics } from '../../../src/io/metrics/api.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';

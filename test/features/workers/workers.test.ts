@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { call, defineService, oneWay } from '../../../src/cluster/rpc/contract.js';
 import { defineError } from '../../../src/cluster/rpc/define-error.js';
-import { readField } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { readField } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { auditOf } from '../../../src/host/node-audit.js';
 import { key, type Taken, WorkerSite } from './worker-site.js';
 

@@ -7,7 +7,7 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../../src/core/clock.js';
+} from '../../../src/base/clock.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 interface Timer {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { SignJWT } from 'jose';
 import type { IClientOptions, MqttClient } from 'mqtt';
-import { errorText } from '../../../src/core/errors.js';
+import { errorText } from '../../../src/base/errors.js';
 import { findBusTopic } from '../../../src/io/mqtt/machine/topic-map.js';
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';

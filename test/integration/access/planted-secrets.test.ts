@@ -13,7 +13,7 @@ import type { FieldPath } from '../../../src/config/field.js';
 import { consoleFields } from '../../../src/console/console-options.js';
 import { operations as ownOperations } from '../../../src/console/operations.js';
 import { toRoutes } from '../../../src/console/route.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createConsole, createMqttBroker, createNode } from '../../../src/index.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
 import { nodeFields } from '../../../src/node/options/node-fields.js';

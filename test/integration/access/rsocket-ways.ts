@@ -1,4 +1,4 @@
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { call, connectRsocket, defineService, type RsocketServer } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { rights } from './account-ways.js';

@@ -9,8 +9,8 @@ import { json } from 'node:stream/consumers';
 import { hashSync } from 'bcryptjs';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import type { Role } from '../../../src/cluster/access/options.js';
-import { must } from '../../../src/core/assert.js';
-import { readField } from '../../../src/core/errors.js';
+import { must } from '../../../src/base/assert.js';
+import { readField } from '../../../src/base/errors.js';
 import {
   type BrokerAuthenticate,
   call,

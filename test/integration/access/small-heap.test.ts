@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createNode } from '../../../src/index.js';
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';

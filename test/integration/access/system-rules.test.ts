@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { hashSync } from 'bcryptjs';
 import type { Role } from '../../../src/cluster/access/options.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { checkSourceTopics } from '../../../src/features/edge/source-topics.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index.js';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { generate } from 'mqtt-packet';
 import { encodeSetup } from '../../../src/cluster/link/machine/setup.js';
-import { must } from '../../../src/core/assert.js';
-import { emptyBytes } from '../../../src/core/bytes.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { must } from '../../../src/base/assert.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import {
   call,
   type ClusterNode,

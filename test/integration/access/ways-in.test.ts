@@ -3,7 +3,7 @@ import { adminAreas } from '../../../src/cluster/access/api.js';
 import type { Action } from '../../../src/cluster/access/grants.js';
 import { operations as ownOperations } from '../../../src/console/operations.js';
 import { toRoutes } from '../../../src/console/route.js';
-import { after as timeAfter } from '../../../src/core/clock.js';
+import { after as timeAfter } from '../../../src/base/clock.js';
 import { loginField } from '../../../src/features/broker/logins/login-options.js';
 import { transportShapes } from '../../../src/features/devices/listeners/options.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
@@ -19,7 +19,7 @@ import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/node/logins/caller.js';
 import { sessionAnswers } from '../../../src/console/access/session-answers.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 
 const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Record<string, T> =>
   Object.fromEntries(Object.entries(rows).map(([kind, row]) => [`${prefix} ${kind}`, row]));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { findLogin, saveLogin } from '../../../src/cli/login/saved-login.js';
-import { bytesToBase64 } from '../../../src/core/base64.js';
+import { bytesToBase64 } from '../../../src/base/base64.js';
 import type { ClusterNode } from '../../../src/index.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { eventually } from '../process-fixture.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createProgram } from '../../../src/cli/commands.js';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
 import { loadProducts } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';

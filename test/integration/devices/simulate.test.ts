@@ -8,7 +8,7 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import { createProgram } from '../../../src/cli/commands.js';
 import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { simulationFlags } from '../../../src/features/devices/simulated/options.js';
 import {
   createMqttBroker,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { createProgram } from '../../../src/cli/commands.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { filesRef } from '../../../src/features/files/files-ref.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { type ClusterNode, createNode } from '../../../src/index.js';

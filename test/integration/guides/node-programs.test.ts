@@ -4,7 +4,7 @@ import { Deployment, type IDeployment } from 'kubernetes-models/apps/v1/Deployme
 import { type IService, Service } from 'kubernetes-models/v1/Service';
 import { parse, parseAllDocuments } from 'yaml';
 import { freePort } from '../../../bench/harness/ports.js';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { type ClusterNode, createNode, lan, type NodeOptions } from '../../../src/index.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { joinTimeoutMs } from '../../patient-join.js';

@@ -1,6 +1,6 @@
 /** `JOB_RUNS` sets another number of runs. */
 import assert from 'node:assert/strict';
-import { retry as retryCall } from '../../../src/core/time/retry.js';
+import { retry as retryCall } from '../../../src/base/time/retry.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import type { ClusterNode, JobStatus } from '../../../src/index.js';
 import { skipWithout } from '../../servers/needs.js';

@@ -1,4 +1,4 @@
-import type { Address } from '../../../src/core/address.js';
+import type { Address } from '../../../src/base/address.js';
 import type { Connections } from '../../../src/io/transport/connections.js';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';

@@ -1,5 +1,5 @@
 /** The engine rsocket-js as one side of a link, and as both. */
-import { addressToText } from '../../../src/core/address.js';
+import { addressToText } from '../../../src/base/address.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
 import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.js';
 import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.js';

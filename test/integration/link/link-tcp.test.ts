@@ -4,7 +4,7 @@ import { mkdtempSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addressToText } from '../../../src/core/address.js';
+import { addressToText } from '../../../src/base/address.js';
 import { type LinksFixture, pattern, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
 import { TlsConnections } from '../../../src/io/transport/tls-connections.js';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../src/core/clock.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { toWallMs } from '../../../src/base/clock.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { connectGuest, createNode } from '../../../src/index.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.js';
-import { PayloadView } from '../../../src/core/payload-view.js';
+import { PayloadView } from '../../../src/base/payload-view.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 
 const length = 16_384;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ByteWriter, keptBytesMax } from '../../../src/core/bytes.js';
+import { ByteWriter, keptBytesMax } from '../../../src/base/bytes.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { collectGarbage } from '../../collect-garbage.js';
 

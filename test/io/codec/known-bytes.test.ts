@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../src/core/assert.js';
-import { ByteWriter } from '../../../src/core/bytes.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { must } from '../../../src/base/assert.js';
+import { ByteWriter } from '../../../src/base/bytes.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { packKnown, rememberBytes } from '../../../src/io/codec/known-bytes.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { packInSlices } from '../../../src/io/codec/sliced-writer.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../src/core/bytes.js';
-import { PayloadView } from '../../../src/core/payload-view.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
+import { PayloadView } from '../../../src/base/payload-view.js';
 import { isLongInput, LongValueQueue, toQueueDecoder } from '../../../src/io/codec/long-value-queue.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { Simulator } from '../../../src/testing/simulator.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { MsgpackCursor } from '../../../src/io/codec/msgpack-cursor.js';
 import { plainByte } from '../../../src/io/codec/msgpack-forms.js';

@@ -4,7 +4,7 @@ import { Packr } from 'msgpackr';
 import { common } from '../../../src/io/codec/msgpack-forms.js';
 import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
 import { notRead, RecordReader } from '../../../src/io/codec/record-reader.js';
-import { dataDepthMax } from '../../../src/core/data.js';
+import { dataDepthMax } from '../../../src/base/data.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
 
 describe('record reader', () => {

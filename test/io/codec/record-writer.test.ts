@@ -5,8 +5,8 @@ import { common, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
 import { RecordWriter } from '../../../src/io/codec/record-writer.js';
-import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
-import { dataDepthMax } from '../../../src/core/data.js';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { dataDepthMax } from '../../../src/base/data.js';
 
 describe('record writer', () => {
   it('writes values that the scanner accepts and msgpackr reads @slow', () => {

@@ -9,9 +9,9 @@ import {
   shapeToBytes,
   signatureOf,
 } from '../../../src/io/codec/shape.js';
-import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { SeededRandom } from '../../../src/core/random.js';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { SeededRandom } from '../../../src/base/random.js';
 import type { LaneDecoder, LaneEncoder } from '../../../src/io/codec/api.js';
 import { checkLaneCodec } from '../../../src/testing/conformance/codec.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readField } from '../../../src/core/errors.js';
-import { must } from '../../../src/core/assert.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { readField } from '../../../src/base/errors.js';
+import { must } from '../../../src/base/assert.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
 

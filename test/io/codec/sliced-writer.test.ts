@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../src/core/assert.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { must } from '../../../src/base/assert.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import type { Codec } from '../../../src/io/codec/api.js';
 import { foreignJsonCodec } from '../../../src/io/codec/json-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';

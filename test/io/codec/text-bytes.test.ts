@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { textToBytes } from '../../../src/core/text.js';
-import { finishNow, type Sliced } from '../../../src/core/time/slices.js';
+import { textToBytes } from '../../../src/base/text.js';
+import { finishNow, type Sliced } from '../../../src/base/time/slices.js';
 import { toJsonBytesInSlices } from '../../../src/io/codec/json-writer.js';
 import { joinInSlices, textToBytesInSlices } from '../../../src/io/codec/text-bytes.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ByteWriter } from '../../../src/core/bytes.js';
-import { must } from '../../../src/core/assert.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { ByteWriter } from '../../../src/base/bytes.js';
+import { must } from '../../../src/base/assert.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { plainByte, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.js';

@@ -8,7 +8,7 @@ import { pipeline } from 'node:stream';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { secrecyAt } from '../../../src/config/secret-paths.js';
-import { TurnBudget } from '../../../src/core/time/turn-budget.js';
+import { TurnBudget } from '../../../src/base/time/turn-budget.js';
 import { bridgeResource } from '../../../src/features/bridges/options.js';
 import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.js';
 import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.js';

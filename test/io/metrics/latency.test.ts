@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText } from '../../../src/core/text.js';
+import { bytesToText } from '../../../src/base/text.js';
 import { declareHistogram } from '../../../src/io/metrics/declared-metric.js';
 import { Latency } from '../../../src/io/metrics/latency.js';
 import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.js';

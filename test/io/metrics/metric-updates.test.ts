@@ -3,7 +3,7 @@ import type { Metrics } from '../../../src/io/metrics/api.js';
 import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('numbers that are copied to the metrics', () => {

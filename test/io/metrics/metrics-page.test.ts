@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs } from '../../../src/core/clock.js';
-import { bytesToText } from '../../../src/core/text.js';
-import { packageVersion } from '../../../src/core/version.js';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
+import { bytesToText } from '../../../src/base/text.js';
+import { packageVersion } from '../../../src/base/version.js';
 import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../src/core/clock.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import type { LogFields } from '../../../src/core/logger.js';
-import type { LogLevel } from '../../../src/core/logger.js';
+import { toWallMs } from '../../../src/base/clock.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import type { LogFields } from '../../../src/base/logger.js';
+import type { LogLevel } from '../../../src/base/logger.js';
 import { JsonLogger } from '../../../src/io/nodejs/json-logger.js';
 
 describe('JSON logger', () => {

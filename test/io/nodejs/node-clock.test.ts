@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import timers from 'node:timers';
-import { after } from '../../../src/core/clock.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { after } from '../../../src/base/clock.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 /** Replaces what Jest and Vitest replace, and `node:timers` as `node:test` does. Its time begins at 0, and moves only by `advance`. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { createNodeRandom } from '../../../src/io/nodejs/node-random.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { addressToText } from '../../../src/core/address.js';
+import { addressToText } from '../../../src/base/address.js';
 import { findPublicHost } from '../../../src/io/nodejs/public-host.js';
 
 describe('the address of a node that listens on every address', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import { thrownToFields } from '../../../src/core/handler-bugs.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { thrownToFields } from '../../../src/base/handler-bugs.js';
 import { type Notice, RepeatLimitLogger, noticeToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { Clock } from '../../../src/core/clock.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import type { Clock } from '../../../src/base/clock.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { WatchedFiles } from '../../../src/io/nodejs/watched-files.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../../../src/core/clock.js';
+import type { Clock } from '../../../src/base/clock.js';
 import type { Log, LogOptions } from '../../../src/io/storage/log.js';
 import { SimHost } from '../../../src/testing/simulator-host.js';
 import { SimFolder } from './sim-folder.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { silentLogger } from '../../../src/core/logger.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { readFolderName } from '../../../src/io/nodejs/folder-name.js';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
 import { checkFolderSign } from '../../../src/io/storage/check-folder-sign.js';

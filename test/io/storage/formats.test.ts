@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesToText } from '../../../src/core/text.js';
+import { bytesToText } from '../../../src/base/text.js';
 import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { readLogFolder } from './format-reader.js';

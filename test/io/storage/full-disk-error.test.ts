@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
 import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';

@@ -1,5 +1,5 @@
 import { rmSync } from 'node:fs';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { openRealFolder } from './real-folder.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
-import { ClusterError } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
 import type { OpenFile } from '../../../src/io/storage/files.js';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type Logger, silentLogger } from '../../../src/core/logger.js';
+import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { errorText } from '../../../src/core/errors.js';
+import { errorText } from '../../../src/base/errors.js';
 import { skipBecause } from '../../servers/needs.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 

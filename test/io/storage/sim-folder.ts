@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { Clock } from '../../../src/core/clock.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import type { Clock } from '../../../src/base/clock.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
 import { SimDisk } from '../../../src/io/storage/sim/sim-disk.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../src/core/clock.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { toMonotonicMs } from '../../../src/base/clock.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { DiskWatch } from '../../../src/io/storage/disk-watch.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
-import { must } from '../../../src/core/assert.js';
-import { silentLogger } from '../../../src/core/logger.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { must } from '../../../src/base/assert.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
 import type { SimFile } from '../../../src/io/storage/sim/sim-file.js';

@@ -7,7 +7,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { SignJWT } from 'jose';
 import { until } from '../../../bench/harness/clock.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { connectGuest, createConsole, startListener } from '../../../src/index.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { WatchedTls } from '../../../src/io/tls/certificates.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { createLogger } from '../../../src/core/logger.js';
+import { createLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
 import { createProxyLayer } from '../../../src/io/transport/proxy-layer.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { remoteToSource } from '../../../src/core/ip-range.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { remoteToSource } from '../../../src/base/ip-range.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { type Stranger, StrangerLimit, type StrangerOptions } from '../../../src/io/transport/stranger-limit.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';

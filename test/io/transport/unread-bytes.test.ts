@@ -6,7 +6,7 @@ import type { Connection, Connections } from '../../../src/io/transport/connecti
 import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
 import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 
 describe('the bytes that wait for all clients', () => {

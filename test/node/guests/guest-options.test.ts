@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { errorText } from '../../../src/core/errors.js';
+import { errorText } from '../../../src/base/errors.js';
 import type { NodeOptions } from '../../../src/index.js';
 import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import { createOptionSources } from '../../../src/node/node-environment.js';

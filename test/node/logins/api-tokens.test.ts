@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { key, TenantSite } from '../../cluster/access/tenant-site.js';
 
 const folder = '/scalebus/tokens';

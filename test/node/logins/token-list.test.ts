@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { TokenList } from '../../../src/node/logins/token-list.js';
-import { ClusterError } from '../../../src/core/errors.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { settleLoading } from '../../settle-loading.js';

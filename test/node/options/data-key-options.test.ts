@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createCipheriv, createHash, createHmac } from 'node:crypto';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { DataKeys } from '../../../src/host/data-keys.js';
 import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';

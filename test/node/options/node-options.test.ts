@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { memberMetadataBytesMax } from '../../../src/core/limits.js';
+import { memberMetadataBytesMax } from '../../../src/base/limits.js';
 import { createNodeEnvironment } from '../../../src/node/node-environment.js';
 import { type NodeOptions, resolveNodeOptions, type TlsOptions } from '../../../src/node/options/node-options.js';
 import { nodeFields } from '../../../src/node/options/node-fields.js';

@@ -1,5 +1,5 @@
-import { toMonotonicMs } from '../../../src/core/clock.js';
-import { endTurnWith } from '../../../src/core/time/slices.js';
+import { toMonotonicMs } from '../../../src/base/clock.js';
+import { endTurnWith } from '../../../src/base/time/slices.js';
 import { ByteQueue } from '../../../src/io/transport/byte-queue.js';
 import type { Connection, ConnectionHandlers } from '../../../src/io/transport/connections.js';
 import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { emptyBytes } from '../../../src/core/bytes.js';
+import { must } from '../../../src/base/assert.js';
+import { emptyBytes } from '../../../src/base/bytes.js';
 import { askStatus } from '../../../src/state/registry/embedded/ask-status.js';
 import type { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { createGuest } from '../../state/registry/embedded/voter-cluster.js';

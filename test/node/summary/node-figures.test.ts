@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs } from '../../../src/core/clock.js';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
 import { ask } from '../../../src/host/operations/ask-nodes.js';
 import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';

@@ -1,7 +1,7 @@
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../../bench/harness/store-servers.js';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { eventually } from '../../integration/process-fixture.js';
 import { mysqld, postgresBin, startMysql, startPostgresql } from '../database-servers.js';
 import { skipBecause } from '../needs.js';

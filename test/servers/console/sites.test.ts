@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import type { Locator, Page } from 'playwright-core';
-import { toClusterName } from '../../../src/core/tenant-names.js';
+import { toClusterName } from '../../../src/base/tenant-names.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.js';
 import { skipWithout } from '../needs.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];

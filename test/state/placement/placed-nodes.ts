@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type {
   CallResult,

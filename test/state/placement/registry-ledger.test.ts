@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
-import { every } from '../../../src/core/time/every.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { every } from '../../../src/base/time/every.js';
 import { claimToText } from '../../../src/state/placement/claim-text.js';
 import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
 import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import { textToBytes } from '../../../src/core/text.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { metricsToText } from '../../../src/io/metrics/metrics-text.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { readRoleRow, writeRoleRow } from '../../../src/state/placement/placement-rows.js';
 import { SinkCopies } from '../../../src/state/placement/sink-copies.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

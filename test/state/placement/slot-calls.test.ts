@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { after } from '../../../src/core/clock.js';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
-import { endTurnWith } from '../../../src/core/time/slices.js';
+import { after } from '../../../src/base/clock.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
+import { endTurnWith } from '../../../src/base/time/slices.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 describe('calls that have waited for their slots', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
-import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { createNode } from '../../../src/node/create-node.js';
 import { makeFolder } from '../../io/storage/real-folder.js';
 import { startPlaced } from './placed-nodes.js';

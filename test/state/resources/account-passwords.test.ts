@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { passwordsOf } from '../../../src/host/node-passwords.js';
 import { setAccountPassword } from '../../../src/state/resources/api/account-password.js';
 import { Plant } from './plant.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { documentKinds as ofBridges } from '../../../src/features/bridges/kinds.js';
 import { documentKinds as ofBroker } from '../../../src/features/broker/kinds.js';
 import { documentKinds as ofDevices } from '../../../src/features/devices/kinds.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { graceMs } from '../../../src/host/data-owners.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
-import { finishNow } from '../../../src/core/time/slices.js';
+import { finishNow } from '../../../src/base/time/slices.js';
 import { hideSecrets } from '../../../src/state/resources/api/hide-secrets.js';
 import { restoreHidden } from '../../../src/state/resources/restore-hidden.js';
 import { Plant } from './plant.js';

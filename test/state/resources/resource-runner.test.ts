@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import { findOpening } from '../../../src/host/readiness.js';
 import type { ResourceKind } from '../../../src/host/resource-kind.js';
 import { fillStore } from '../../fill-store.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
-import { textToBytes } from '../../../src/core/text.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { deviceRevocationsOf } from '../../../src/features/devices/api/directory.js';
 import { openEntry, sealEntry } from '../../../src/features/devices/directory/sealed-secrets.js';
 import { concernsOf } from '../../../src/host/concerns.js';

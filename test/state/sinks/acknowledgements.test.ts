@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/core/clock.js';
+import { after } from '../../../src/base/clock.js';
 import { Beat, beatMs, beatMsMax } from '../../../src/state/sinks/beat.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { readField } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { must } from '../../../src/base/assert.js';
+import { readField } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
 import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
 import { startRunner } from '../../../src/features/rules/cluster/node-runners.js';

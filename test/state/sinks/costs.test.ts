@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { headersMax } from '../../../src/core/limits.js';
-import { must } from '../../../src/core/assert.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { headersMax } from '../../../src/base/limits.js';
+import { must } from '../../../src/base/assert.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { KeepOutcome } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { beatMs } from '../../../src/state/sinks/beat.js';

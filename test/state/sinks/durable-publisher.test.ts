@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { readField } from '../../../src/core/errors.js';
+import { must } from '../../../src/base/assert.js';
+import { readField } from '../../../src/base/errors.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
 import { concernsOf } from '../../../src/host/concerns.js';

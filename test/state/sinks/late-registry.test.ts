@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 describe('the sinks of a node that starts before it knows of a registry', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
-import { readField } from '../../../src/core/errors.js';
+import { must } from '../../../src/base/assert.js';
+import { readField } from '../../../src/base/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';

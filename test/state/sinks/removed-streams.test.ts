@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { ReplicaCluster } from '../streams/replica-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';

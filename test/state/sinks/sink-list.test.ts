@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Subject } from 'rxjs';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { RegistryEvent } from '../../../src/state/registry/api.js';
 import type { RegistryChange, RegistryEntry } from '../../../src/state/registry/api/registry-backend.js';
 import { entryToPath, entryToText, sinksRoot } from '../../../src/state/sinks/sink-entry.js';

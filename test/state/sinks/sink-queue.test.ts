@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
 import { Delivery, SinkQueue, type SinkQueueDeps, tenantDeliveriesMax } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../src/core/logger.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { NodeOptions, StreamSettings } from '../../../src/index.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 

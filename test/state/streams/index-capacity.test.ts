@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ClusterError, readField } from '../../../src/core/errors.js';
+import { ClusterError, readField } from '../../../src/base/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.js';
-import { invariant } from '../../../src/core/assert.js';
+import { invariant } from '../../../src/base/assert.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 /** Two nodes, of which the follower changes its first answer to `open`. */

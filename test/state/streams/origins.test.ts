@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { DataFolder } from '../../../src/io/storage/data-folder.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError, mayHaveRun } from '../../../src/core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../src/base/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { EventStream, StreamSettings } from '../../../src/state/streams/api.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';
-import { ClusterError } from '../../../src/core/errors.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import type { LocalStreams } from '../../../src/state/streams/local-streams.js';
 import { findPackedRecords, type NewRecord } from '../../../src/state/streams/machine/packed-records.js';
 import { RemoteStreams } from '../../../src/state/streams/remote-streams.js';

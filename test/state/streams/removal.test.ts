@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/core/text.js';
+import { textToBytes } from '../../../src/base/text.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';

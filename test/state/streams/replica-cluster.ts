@@ -1,4 +1,4 @@
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { AppendReceipt, EventStream, StreamInfo, StreamSettings } from '../../../src/state/streams/api.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/core/assert.js';
+import { must } from '../../../src/base/assert.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import { SimFile } from '../../../src/io/storage/sim/sim-file.js';

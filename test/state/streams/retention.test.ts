@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import type { EventStream, ReadOptions, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.js';
-import { sleep } from '../../../src/core/time/waiting.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 describe('a strict stream whose followers are both slow', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 describe('the replicas of a strict stream after a restart of all nodes', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import type { StreamDefinition } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

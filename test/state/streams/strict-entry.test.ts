@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/core/errors.js';
-import type { LogFields } from '../../../src/core/logger.js';
+import { ClusterError } from '../../../src/base/errors.js';
+import type { LogFields } from '../../../src/base/logger.js';
 import type { CopyParts } from '../../../src/state/streams/copies/copy-context.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Pending } from '../../../src/core/pending.js';
+import { Pending } from '../../../src/base/pending.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/core/logger.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 describe('a leader that is replaced while a recorded event waits for its copies', () => {

@@ -1,4 +1,4 @@
-import { readField } from '../../../src/core/errors.js';
+import { readField } from '../../../src/base/errors.js';
 import type { HistoryEntry } from '../../../src/features/history/api.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 

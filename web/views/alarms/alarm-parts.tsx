@@ -7,7 +7,7 @@ import {
   findReasonText,
   findValueText,
 } from '../../../src/features/rules/api/alarm-value.js';
-import { hasFields } from '../../../src/core/value-paths.js';
+import { hasFields } from '../../../src/base/value-paths.js';
 import { toVisible } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
 import { Link, Text, Value } from '../../ui/basics.js';

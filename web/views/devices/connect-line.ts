@@ -1,4 +1,4 @@
-import { findTenant, toLoginName } from '../../../src/core/tenant-names.js';
+import { findTenant, toLoginName } from '../../../src/base/tenant-names.js';
 import type { ListenerLogin } from '../../../src/features/devices/api/device-listeners.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { keyToPath, leavesOf } from '../../../src/core/value-paths.js';
+import { keyToPath, leavesOf } from '../../../src/base/value-paths.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';

@@ -1,4 +1,4 @@
-import { errorText, withoutCode } from '../../../src/core/errors.js';
+import { errorText, withoutCode } from '../../../src/base/errors.js';
 import type { DeviceEntry } from '../../../src/features/devices/api.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { Column } from '../../../src/features/devices/commands/device-columns.js';

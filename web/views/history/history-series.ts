@@ -1,5 +1,5 @@
-import { findTenant } from '../../../src/core/tenant-names.js';
-import { keyToPath } from '../../../src/core/value-paths.js';
+import { findTenant } from '../../../src/base/tenant-names.js';
+import { keyToPath } from '../../../src/base/value-paths.js';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.js';
 import { compareNames } from '../../data/format.js';

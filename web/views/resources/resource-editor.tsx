@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import { readLoginName } from '../../../src/core/tenant-names.js';
+import { readLoginName } from '../../../src/base/tenant-names.js';
 import type { ResourceDifference } from '../../../src/state/resources/api.js';
 import type { DocumentFault } from '../../../src/state/resources/api/open-document.js';
 import { address } from '../../data/addresses.js';

@@ -1,4 +1,4 @@
-import { findTenant, toOwnName } from '../../../src/core/tenant-names.js';
+import { findTenant, toOwnName } from '../../../src/base/tenant-names.js';
 import type { FormSchema } from '../../forms/form-schema.js';
 import { chooseVariant, fieldOf } from '../../forms/form-values.js';
 import { readYaml, setInYaml } from '../../forms/yaml-edit.js';

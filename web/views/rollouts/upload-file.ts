@@ -1,4 +1,4 @@
-import { bytesToBase64 } from '../../../src/core/base64.js';
+import { bytesToBase64 } from '../../../src/base/base64.js';
 import { Sha256 } from './sha256.js';
 
 interface Named {

@@ -1,4 +1,4 @@
-import { findTenant, toClusterName, toOwnName } from '../../../src/core/tenant-names.js';
+import { findTenant, toClusterName, toOwnName } from '../../../src/base/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
 import { listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import { findLabel } from '../../../src/features/devices/directory/device-info.js';

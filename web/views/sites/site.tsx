@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import { findTenant, toOwnName } from '../../../src/core/tenant-names.js';
+import { findTenant, toOwnName } from '../../../src/base/tenant-names.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';

@@ -1,5 +1,5 @@
-import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { sleep, waitFor } from '../../../core/time/waiting.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { sleep, waitFor } from '../../../base/time/waiting.js';
 import type { OpenStream } from '../../rpc/serving/call-drain.js';
 import type { BusCore } from '../bus-core.js';
 import type { InLane } from '../lanes/in-lane.js';

@@ -1,9 +1,9 @@
-import { assert } from '../../../core/assert.js';
-import { after } from '../../../core/clock.js';
-import { silentLogger } from '../../../core/logger.js';
+import { assert } from '../../../base/assert.js';
+import { after } from '../../../base/clock.js';
+import { silentLogger } from '../../../base/logger.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
-import type { Startable } from '../../../core/life-cycle.js';
-import { sleep, waitFor } from '../../../core/time/waiting.js';
+import type { Startable } from '../../../base/life-cycle.js';
+import { sleep, waitFor } from '../../../base/time/waiting.js';
 import type { Links } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';
 import type { Metrics } from '../../../io/metrics/api.js';

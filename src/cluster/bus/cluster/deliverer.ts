@@ -1,7 +1,7 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Sliced } from '../../../core/time/slices.js';
-import { parsePattern } from '../../../core/topic.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Sliced } from '../../../base/time/slices.js';
+import { parsePattern } from '../../../base/topic.js';
 import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.js';
 import { type EventHead, handledCode } from '../machine/bus-frame.js';
 import type { BusCore } from '../bus-core.js';

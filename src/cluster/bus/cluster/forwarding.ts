@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { assert } from '../../../core/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { assert } from '../../../base/assert.js';
 import type { BusAudience, BusForwarding, BusSubscription, Forwarded, PublishOptions, WantedPatterns } from '../api.js';
 import type { BusCore } from '../bus-core.js';
 import { noHeaders, SharedEvent } from '../event.js';

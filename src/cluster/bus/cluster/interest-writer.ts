@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { hashText } from '../../../core/hash.js';
+import type { Clock } from '../../../base/clock.js';
+import { hashText } from '../../../base/hash.js';
 import {
   bucketOf,
   findInterestKey,

@@ -1,9 +1,9 @@
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Clock } from '../../../core/clock.js';
-import { SliceQueue } from '../../../core/time/slices.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Clock } from '../../../base/clock.js';
+import { SliceQueue } from '../../../base/time/slices.js';
 import type { Gap } from '../api.js';
 import { streamErrorCodes, type IncomingStream, type StreamSink } from '../../link/api.js';
 import type { BusCore } from '../bus-core.js';

@@ -1,4 +1,4 @@
-import type { CancelTimer, Clock } from '../../../core/clock.js';
+import type { CancelTimer, Clock } from '../../../base/clock.js';
 import type { Gauge, Metrics } from '../../../io/metrics/api.js';
 import { keepUpdated } from '../../../io/metrics/metric-updates.js';
 import type { BusLinkInfo } from '../link-info.js';

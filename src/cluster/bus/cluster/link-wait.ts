@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../../core/clock.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { after, type Clock } from '../../../base/clock.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Links } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../core/ids.js';
+import type { NodeId } from '../../../base/ids.js';
 import { findInterestKey, type GroupInterest } from '../machine/interest-row.js';
 import type { Link, LinkEvent } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';

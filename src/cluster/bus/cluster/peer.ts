@@ -1,4 +1,4 @@
-import { isSameNode, type NodeId } from '../../../core/ids.js';
+import { isSameNode, type NodeId } from '../../../base/ids.js';
 import { ReceiveWindow } from '../machine/receive-window.js';
 import type { LaneInterest, PatternInterest } from '../machine/interest-row.js';
 import type { Link } from '../../link/api.js';

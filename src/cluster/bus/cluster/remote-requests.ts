@@ -1,9 +1,9 @@
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import { after } from '../../../core/clock.js';
-import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../core/error-body.js';
-import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { after } from '../../../base/clock.js';
+import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../base/error-body.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
 import {
   eventBytesMax,
   groupsWonMax,
@@ -11,9 +11,9 @@ import {
   headersMax,
   topicLengthMax,
   wireVersionMin,
-} from '../../../core/limits.js';
-import type { PayloadView } from '../../../core/payload-view.js';
-import { findTopicFault } from '../../../core/topic.js';
+} from '../../../base/limits.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { findTopicFault } from '../../../base/topic.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
 import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.js';
 import { takePackedPart } from '../../../io/codec/packed-parts.js';

@@ -1,6 +1,6 @@
-import { hashText } from '../../../core/hash.js';
-import { ClusterError } from '../../../core/errors.js';
-import { parsePattern, topicToSegments, type TopicPattern } from '../../../core/topic.js';
+import { hashText } from '../../../base/hash.js';
+import { ClusterError } from '../../../base/errors.js';
+import { parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.js';
 import {
   bucketOf,
   findInterestKey,

@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.js';
 
 /** One confirmation for many events. It takes events until the end of the turn. */

@@ -1,4 +1,4 @@
-import { ByteWriter, keptBytesMax } from '../../../core/bytes.js';
+import { ByteWriter, keptBytesMax } from '../../../base/bytes.js';
 
 /**
  * Memory for encoded events that wait for their acknowledgement. Many events share a chunk, because separate memory for

@@ -1,6 +1,6 @@
-import { type ByteWriter, keptBytesMax } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { eventBytesMax } from '../../../core/limits.js';
+import { type ByteWriter, keptBytesMax } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { eventBytesMax } from '../../../base/limits.js';
 import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
 import { TopicNumbers } from '../machine/topic-numbers.js';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';

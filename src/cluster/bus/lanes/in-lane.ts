@@ -1,10 +1,10 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { groupsWonMax, topicLengthMax } from '../../../core/limits.js';
-import { findBusTenant } from '../../../core/tenant-names.js';
-import { HeldWorks } from '../../../core/time/held-works.js';
-import { endTurnWith, type Sliced, type SliceQueue } from '../../../core/time/slices.js';
-import { findTopicFault } from '../../../core/topic.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { groupsWonMax, topicLengthMax } from '../../../base/limits.js';
+import { findBusTenant } from '../../../base/tenant-names.js';
+import { HeldWorks } from '../../../base/time/held-works.js';
+import { endTurnWith, type Sliced, type SliceQueue } from '../../../base/time/slices.js';
+import { findTopicFault } from '../../../base/topic.js';
 import {
   beginFrame,
   findPlainTopicId,

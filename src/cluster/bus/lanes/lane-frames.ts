@@ -1,5 +1,5 @@
-import { ByteWriter, emptyBytes, keptBytesMax } from '../../../core/bytes.js';
-import { wireVersionMin } from '../../../core/limits.js';
+import { ByteWriter, emptyBytes, keptBytesMax } from '../../../base/bytes.js';
+import { wireVersionMin } from '../../../base/limits.js';
 import { beginFrame, recordKind, writeNumberRecord, writeRecord } from '../machine/bus-frame.js';
 import type { SendWindow } from '../machine/send-window.js';
 import type { Stream } from '../../link/api.js';

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { wireVersionMin } from '../../../core/limits.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { wireVersionMin } from '../../../base/limits.js';
 
 /** The first message on a lane, from its sender. */
 export interface LaneHello {

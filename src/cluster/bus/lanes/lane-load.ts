@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { findBusTenant } from '../../../core/tenant-names.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { findBusTenant } from '../../../base/tenant-names.js';
 import type { Link } from '../../link/api.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
 

@@ -1,5 +1,5 @@
-import { ByteReader, emptyBytes } from '../../../core/bytes.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { ByteReader, emptyBytes } from '../../../base/bytes.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import { readFrame, type RecordEffects } from '../machine/bus-frame.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
 

@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../../core/bytes.js';
+import { ByteWriter } from '../../../base/bytes.js';
 import { recordKind } from '../machine/bus-frame.js';
 import type { LaneEncoder } from '../../../io/codec/api.js';
 import type { ConfirmListener, Outgoing } from '../outlet.js';

@@ -1,5 +1,5 @@
-import { type ByteReader, keptBytesMax } from '../../../core/bytes.js';
-import { after, type Clock } from '../../../core/clock.js';
+import { type ByteReader, keptBytesMax } from '../../../base/bytes.js';
+import { after, type Clock } from '../../../base/clock.js';
 import { recordKind } from '../machine/bus-frame.js';
 import { ackEventsMax } from '../machine/receive-window.js';
 import { SendWindow, type NumberRange, type SendWindowLimits } from '../machine/send-window.js';

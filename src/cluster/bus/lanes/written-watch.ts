@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import type { Link } from '../../link/api.js';
 import type { LaneConfirms } from './lane-confirms.js';
 

@@ -1,5 +1,5 @@
-import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
-import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../core/limits.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
+import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../base/limits.js';
 
 /**
  * The format of a bus lane. Each item of the stream is one frame, and a frame contains records.

@@ -1,5 +1,5 @@
-import { findRendezvous } from '../../../core/rendezvous.js';
-import type { Random } from '../../../core/random.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
+import type { Random } from '../../../base/random.js';
 import type { CurrentGroupStrategy, GroupStrategy } from '../api.js';
 
 /** A possible receiver of a group's event: a node with members of the group, or one member on a node. */

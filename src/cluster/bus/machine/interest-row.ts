@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { topicAlternativesMax, topicLengthMax } from '../../../core/limits.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.js';
 import { type CurrentGroupStrategy, groupStrategies } from '../api.js';
 
 /**

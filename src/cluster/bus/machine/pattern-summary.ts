@@ -1,6 +1,6 @@
-import { hashText } from '../../../core/hash.js';
-import { topicSegmentsMax } from '../../../core/limits.js';
-import { topicToSegments } from '../../../core/topic.js';
+import { hashText } from '../../../base/hash.js';
+import { topicSegmentsMax } from '../../../base/limits.js';
+import { topicToSegments } from '../../../base/topic.js';
 import { bucketOf, type InterestKey, interestKeyToText } from './interest-row.js';
 
 /** Is called when a row, or one hash in it, is needed once more or once less. */

@@ -1,5 +1,5 @@
-import { emptySlots } from '../../../core/collections/empty-slots.js';
-import { hashPart } from '../../../core/hash.js';
+import { emptySlots } from '../../../base/collections/empty-slots.js';
+import { hashPart } from '../../../base/hash.js';
 
 /**
  * A hash table from topic segments to values, for trie nodes with very many children. A `Map` needs three memory

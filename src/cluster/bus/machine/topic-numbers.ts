@@ -1,4 +1,4 @@
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 
 /**
  * Numbers for the topics that this node publishes, so that a link carries each topic's text only once. A topic gets a

@@ -1,5 +1,5 @@
-import { mixHash } from '../../../core/hash.js';
-import { topicLengthMax, topicSegmentsMax } from '../../../core/limits.js';
+import { mixHash } from '../../../base/hash.js';
+import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 
 /**
  * Checks a topic, finds its segments and hashes it, all in one pass without creating texts. Unique topics cost little

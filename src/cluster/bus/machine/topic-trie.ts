@@ -1,4 +1,4 @@
-import { normalizeTopic, topicToSegments, type TopicPattern } from '../../../core/topic.js';
+import { normalizeTopic, topicToSegments, type TopicPattern } from '../../../base/topic.js';
 import { patternsOverlap } from './pattern-overlap.js';
 import {
   addChild,

@@ -1,4 +1,4 @@
-import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../core/topic.js';
+import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.js';
 import type { BusEvent, Gap, Receipt } from '../api.js';
 
 /** A value that identifies an event: the life of the node that published it, and a running number. */

@@ -1,6 +1,6 @@
-import { silentLogger } from '../../../core/logger.js';
-import { findRandom, pickRandom, type Random } from '../../../core/random.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { silentLogger } from '../../../base/logger.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { createClusterBus, type ClusterBus } from '../cluster/create-cluster-bus.js';
 import { SharedTables } from '../../table/shared-tables.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
@@ -12,7 +12,7 @@ import { everyTopic, knownLanes, linkedLives } from './event-views.js';
 import { findInterestFaults } from './interest-checker.js';
 import { RandomSubscriptions } from './random-subscriptions.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 
 /**
  * Buses of several nodes on links in memory, with random use and random faults: publishing, subscribing, updating,

@@ -1,4 +1,4 @@
-import { sleep } from '../../../core/time/waiting.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { BusSubscription } from '../api.js';
 import type { BusChecker } from './bus-checker.js';

@@ -1,4 +1,4 @@
-import { findRandom, pickRandom, type Random } from '../../../core/random.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.js';
 import type { BusApi, BusSubscription, OverflowPolicy } from '../api.js';
 import type { BusChecker, CheckedSubscription } from './bus-checker.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /** How late a promise may settle, after its deadline and after the stalls of its machine. */
 const lateMaxMs = 1000;

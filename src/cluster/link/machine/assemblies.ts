@@ -1,4 +1,4 @@
-import type { PayloadView } from '../../../core/payload-view.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import { Assembly } from './assembly.js';
 import type { EngineOptions } from './rsocket-options.js';
 import type { SlabPool } from './send-buffer.js';

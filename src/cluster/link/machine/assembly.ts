@@ -1,4 +1,4 @@
-import type { PayloadView } from '../../../core/payload-view.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import { typePayload } from './frame.js';
 import type { SlabPool } from './send-buffer.js';
 

@@ -1,5 +1,5 @@
-import type { PayloadView } from '../../../core/payload-view.js';
-import { bytesToText } from '../../../core/text.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { bytesToText } from '../../../base/text.js';
 import type { RsocketEffects } from './rsocket-effects.js';
 import * as frame from './frame.js';
 

@@ -7,7 +7,7 @@
  * gets the full rate. The smallest window is short while short frames use the same connection, and 16 times longer otherwise, because a
  * short window costs a large payload a tenth more processor time.
  */
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 /** The window of one connection. */
 export class FlowWindow {

@@ -1,6 +1,6 @@
-import type { PayloadView } from '../../../core/payload-view.js';
-import { plainErrorBody } from '../../../core/error-body.js';
-import { textToBytes } from '../../../core/text.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { plainErrorBody } from '../../../base/error-body.js';
+import { textToBytes } from '../../../base/text.js';
 import { type StreamSink, streamErrorCodes } from '../api.js';
 import { Assemblies } from './assemblies.js';
 import * as frame from './frame.js';

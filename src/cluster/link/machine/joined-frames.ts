@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { PayloadView } from '../../../core/payload-view.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { PayloadView } from '../../../base/payload-view.js';
 import { Assemblies } from './assemblies.js';
 import type { Assembly } from './assembly.js';
 import * as frame from './frame.js';

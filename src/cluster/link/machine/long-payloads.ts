@@ -2,7 +2,7 @@
  * Payloads that are too long for the slab. They are kept by reference and written in fragments. Streams take turns, and the bytes for each
  * turn of the event loop are limited, so that a short call never waits for a long one.
  */
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import {
   flagComplete,
   flagFollows,

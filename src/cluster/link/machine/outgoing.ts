@@ -1,7 +1,7 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import { flagNext, flagRespond, typePayload, writeU32 } from './frame.js';
 import { FrameWriter } from './frame-writer.js';
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { LongPayloads, longPayload } from './long-payloads.js';
 import type { EngineOptions } from './rsocket-options.js';
 import { FlowWindow } from './flow-window.js';

@@ -1,4 +1,4 @@
-import type { PayloadView } from '../../../core/payload-view.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { IncomingStream, StreamSink } from '../api.js';
 import type { Setup, SetupRefusal } from './setup.js';
 

@@ -23,11 +23,11 @@
  * - more items than requested, payload or metadata above the limit, metadata after data: this stream ends, ERROR INVALID or
  *   CANCEL; a request whose first frame has metadata above the limit: ERROR INVALID (Error Codes)
  */
-import { emptyBytes } from '../../../core/bytes.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import { PayloadView } from '../../../core/payload-view.js';
-import { textToBytes } from '../../../core/text.js';
-import { finishNow, type Sliced } from '../../../core/time/slices.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { PayloadView } from '../../../base/payload-view.js';
+import { textToBytes } from '../../../base/text.js';
+import { finishNow, type Sliced } from '../../../base/time/slices.js';
 import type { Link, LinkEnd, Stream, StreamRequest, StreamSink } from '../api.js';
 import { ConnectionFrames, type ConnectionHost } from './connection-frames.js';
 import type { EngineEnd, RsocketEffects } from './rsocket-effects.js';

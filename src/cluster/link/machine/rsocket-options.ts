@@ -1,4 +1,4 @@
-import { frameBytesMax, metadataBytesMax, payloadBytesMax } from '../../../core/limits.js';
+import { frameBytesMax, metadataBytesMax, payloadBytesMax } from '../../../base/limits.js';
 
 /** Limits of one connection. */
 export interface EngineOptions {

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 
 /**
  * Collects the bytes to send. Frames are encoded directly into a slab. Its bytes are written to the connection at the end of each turn of the

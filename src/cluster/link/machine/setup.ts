@@ -1,5 +1,5 @@
-import { bytesToText, textToBytes } from '../../../core/text.js';
-import { ByteReader, emptyBytes } from '../../../core/bytes.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { ByteReader, emptyBytes } from '../../../base/bytes.js';
 import {
   connectionErrorCodes,
   flagLease,

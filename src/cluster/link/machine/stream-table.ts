@@ -1,4 +1,4 @@
-import { emptySlots } from '../../../core/collections/empty-slots.js';
+import { emptySlots } from '../../../base/collections/empty-slots.js';
 
 /**
  * Streams by id. The ids of one side grow by two, so that half of an id is almost an array index: an array of slots takes 2 to 4 ns where a

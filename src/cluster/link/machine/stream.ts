@@ -14,11 +14,11 @@
  * Difference from `Stream.cancel`: when the responder of a channel cancels, its sink still hears about the other direction.
  */
 import { ignoringSink } from './ignoring-sink.js';
-import { assert } from '../../../core/assert.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import type { PayloadView } from '../../../core/payload-view.js';
-import { plainErrorBody } from '../../../core/error-body.js';
-import { textToBytes } from '../../../core/text.js';
+import { assert } from '../../../base/assert.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { plainErrorBody } from '../../../base/error-body.js';
+import { textToBytes } from '../../../base/text.js';
 import {
   type IncomingStream,
   type Interaction,

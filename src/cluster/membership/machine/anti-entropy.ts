@@ -1,6 +1,6 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { Facts } from './facts.js';
 import { leafBitsMax } from './member-table.js';

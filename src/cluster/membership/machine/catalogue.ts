@@ -1,5 +1,5 @@
-import { hashText } from '../../../core/hash.js';
-import { must } from '../../../core/assert.js';
+import { hashText } from '../../../base/hash.js';
+import { must } from '../../../base/assert.js';
 
 /** What a member says about itself in one life. Only the member changes it. */
 export interface MemberLife {

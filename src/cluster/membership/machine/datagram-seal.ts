@@ -1,10 +1,10 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashText } from '../../../core/hash.js';
-import { textToBytes } from '../../../core/text.js';
-import type { Cipher, Secrets } from '../../../core/secrets.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashText } from '../../../base/hash.js';
+import { textToBytes } from '../../../base/text.js';
+import type { Cipher, Secrets } from '../../../base/secrets.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
 import type { KeyRing } from './gossip-keys.js';
 import { ReplayWindow } from './replay-window.js';
 

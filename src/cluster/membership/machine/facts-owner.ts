@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { MemberLife } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { RecordMessage } from './messages.js';

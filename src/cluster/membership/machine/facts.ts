@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { Member, MemberEvent } from '../api.js';
 import { isSameLife } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';

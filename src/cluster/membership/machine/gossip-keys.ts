@@ -1,6 +1,6 @@
-import { assert } from '../../../core/assert.js';
-import { sameBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { assert } from '../../../base/assert.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /**
  * The keys of a cluster. Datagrams are encrypted with the first and decrypted with any. To change the key without

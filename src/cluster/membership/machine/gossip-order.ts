@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 import { permute } from './probe-order.js';
 
 /**

@@ -1,6 +1,6 @@
-import { hashBytes } from '../../../core/hash.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import type { Random } from '../../../core/random.js';
+import { hashBytes } from '../../../base/hash.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { Random } from '../../../base/random.js';
 import type { MemberLife } from './catalogue.js';
 
 /** What a node says about itself at its start. */

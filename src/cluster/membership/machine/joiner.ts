@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { MemberLife } from './catalogue.js';
 import type { SwimEffects, SwimFault, SwimPhase } from './swim-effects.js';
 import type { Facts } from './facts.js';

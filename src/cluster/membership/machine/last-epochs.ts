@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /**
  * Remembers the highest epoch of each name, longer than the member table does. A node whose clock was set back learns from it that its

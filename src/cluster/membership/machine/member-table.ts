@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import { addHash } from '../../../core/hash.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { addHash } from '../../../base/hash.js';
 import type { MemberStatus } from '../api.js';
 import type { MemberCatalogue, MemberLife } from './catalogue.js';
 

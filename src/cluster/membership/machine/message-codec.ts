@@ -1,7 +1,7 @@
-import { unreachable } from '../../../core/assert.js';
-import { type ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { hashText } from '../../../core/hash.js';
-import { memberMetadataBytesMax, spreadBytesMax, spreadTopicBytesMax } from '../../../core/limits.js';
+import { unreachable } from '../../../base/assert.js';
+import { type ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { hashText } from '../../../base/hash.js';
+import { memberMetadataBytesMax, spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.js';
 import {
   readAddress,
   readAccusation,

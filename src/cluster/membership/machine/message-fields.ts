@@ -1,6 +1,6 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { isNodeName } from '../../../core/ids.js';
-import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../core/limits.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { isNodeName } from '../../../base/ids.js';
+import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../base/limits.js';
 import type { MemberStatus } from '../api.js';
 import type { MemberLife } from './catalogue.js';
 import { leafBitsMax } from './member-table.js';

@@ -1,6 +1,6 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { hashBytes } from '../../../core/hash.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { hashBytes } from '../../../base/hash.js';
 import type { SyncPeer } from './anti-entropy.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { Facts } from './facts.js';

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import { hashText } from '../../../core/hash.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import { hashText } from '../../../base/hash.js';
 import { decodePart, encodePart } from './message-codec.js';
 import { readEpoch, readName, writeEpoch } from './message-fields.js';
 import { sealedMark } from './datagram-seal.js';

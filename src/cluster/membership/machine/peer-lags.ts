@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
  * How late members are: the delay of a member's event loop as it reported it, and for a suspect the time since it was

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { Facts } from './facts.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';

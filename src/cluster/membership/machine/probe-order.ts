@@ -1,5 +1,5 @@
-import { mixHash } from '../../../core/hash.js';
-import type { Random } from '../../../core/random.js';
+import { mixHash } from '../../../base/hash.js';
+import type { Random } from '../../../base/random.js';
 
 /**
  * Visits every slot once per round, in an order that differs between nodes and rounds (SWIM, section 4.3). It uses a

@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { PrivateSuspicions } from './private-suspicions.js';
 import type { Facts } from './facts.js';

@@ -1,6 +1,6 @@
-import { unreachable } from '../../../core/assert.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { NodeId } from '../../../core/ids.js';
+import { unreachable } from '../../../base/assert.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { NodeId } from '../../../base/ids.js';
 import type { AntiEntropy, SyncPeer } from './anti-entropy.js';
 import type { NewLifeCheck } from './new-life-check.js';
 import type { PrivateSuspicions } from './private-suspicions.js';

@@ -1,7 +1,7 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import type { Random } from '../../../core/random.js';
-import { jitterMs } from '../../../core/random.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import type { Random } from '../../../base/random.js';
+import { jitterMs } from '../../../base/random.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**

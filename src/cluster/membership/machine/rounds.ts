@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**

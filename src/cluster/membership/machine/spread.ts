@@ -1,8 +1,8 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { NodeId } from '../../../core/ids.js';
-import { spreadBytesMax, spreadTopicBytesMax } from '../../../core/limits.js';
-import { textToBytes } from '../../../core/text.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { NodeId } from '../../../base/ids.js';
+import { spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.js';
+import { textToBytes } from '../../../base/text.js';
 import type { GossipMessage } from '../api.js';
 import type { SwimEffects } from './swim-effects.js';
 import { partToBytes } from './message-codec.js';

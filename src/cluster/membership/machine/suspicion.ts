@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimOptions } from './swim-options.js';
 
 /** Length of a suspicion: `maxMs` with a single accuser, `minMs` after `confirmations` further ones. */

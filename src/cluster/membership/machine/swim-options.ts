@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /** The label of a node that was given none. */
 export const defaultLabel = 'scalebus';

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { Random } from '../../../core/random.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { Random } from '../../../base/random.js';
 import type { DatagramSeal } from './datagram-seal.js';
 import type { SwimCounts } from './counts.js';
 import type { Dissemination } from './dissemination.js';

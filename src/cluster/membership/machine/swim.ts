@@ -1,8 +1,8 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { memberMetadataBytesMax } from '../../../core/limits.js';
-import type { NodeId } from '../../../core/ids.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { memberMetadataBytesMax } from '../../../base/limits.js';
+import type { NodeId } from '../../../base/ids.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { DigestSource, LinkEvidence } from '../api.js';
 import type { SwimCounts } from './counts.js';
 import type { SwimEffects, SwimPhase } from './swim-effects.js';

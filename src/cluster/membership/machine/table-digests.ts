@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { NodeId } from '../../../core/ids.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { NodeId } from '../../../base/ids.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { DigestSource } from '../api.js';
 import { tableNumber } from './message-codec.js';
 import { attachedTablesMax } from './message-fields.js';

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';
 import type { Suspicion } from './suspicion.js';
 

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
  * Members that returned in the same life after they had been removed. The verdict was wrong, so for ten minutes their

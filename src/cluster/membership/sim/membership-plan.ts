@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 import type { EdgeFaults } from '../../../testing/sim-network-faults.js';
 
 /** What may happen to a simulated cluster. */

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { findRandom, type Random } from '../../../core/random.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { findRandom, type Random } from '../../../base/random.js';
 import { resolveSwimOptions, type SwimOptions } from '../machine/swim-options.js';
 import { suspicionTimes } from '../machine/suspicion.js';
 import type { LinkEvidence } from '../api.js';

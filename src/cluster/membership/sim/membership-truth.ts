@@ -1,4 +1,4 @@
-import { hashBytes } from '../../../core/hash.js';
+import { hashBytes } from '../../../base/hash.js';
 import type { Member } from '../api.js';
 import type { Watched } from './watched.js';
 

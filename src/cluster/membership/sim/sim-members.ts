@@ -1,5 +1,5 @@
-import { addressToText } from '../../../core/address.js';
-import { must } from '../../../core/assert.js';
+import { addressToText } from '../../../base/address.js';
+import { must } from '../../../base/assert.js';
 import type { SwimMembershipOptions } from '../membership-options.js';
 import { SwimMembership } from '../swim-membership.js';
 import type { SwimMembershipDeps } from '../swim-setup.js';

@@ -1,5 +1,5 @@
-import { type ClusterError, readField } from '../../../core/errors.js';
-import { waitMaxMs } from '../../../core/limits.js';
+import { type ClusterError, readField } from '../../../base/errors.js';
+import { waitMaxMs } from '../../../base/limits.js';
 import {
   checkInteger,
   checkNumber,
@@ -7,7 +7,7 @@ import {
   findNameFault,
   findTextsFault,
   optionError,
-} from '../../../core/option-checks.js';
+} from '../../../base/option-checks.js';
 import { isSystemService } from '../../access/system-names.js';
 import { idempotencyHeader } from '../idempotency-key.js';
 import { strategies } from '../machine/balance.js';

@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { ClusterError } from '../../../core/errors.js';
-import type { TimerWheel, WheelEntry } from '../../../core/time/timer-wheel.js';
-import type { Live, LiveList } from '../../../core/collections/live-list.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { ClusterError } from '../../../base/errors.js';
+import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.js';
+import type { Live, LiveList } from '../../../base/collections/live-list.js';
 
 /** Something that ends when the node stops: a queue of calls, or a call with many items. */
 export interface ActiveCall extends Live<ActiveCall> {

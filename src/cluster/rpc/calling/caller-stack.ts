@@ -1,5 +1,5 @@
-import type { ClusterError } from '../../../core/errors.js';
-import { toFrames } from '../../../core/handler-bugs.js';
+import type { ClusterError } from '../../../base/errors.js';
+import { toFrames } from '../../../base/handler-bugs.js';
 import type { ClientMethod } from './calling-context.js';
 
 /** Lets the stack of `error` name the call. */

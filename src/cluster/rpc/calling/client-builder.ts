@@ -1,6 +1,6 @@
-import { assert } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import { hearErrors, releaseSource } from '../../../core/release-source.js';
+import { assert } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hearErrors, releaseSource } from '../../../base/release-source.js';
 import { findCallFault, findKeyFault, findStreamFault, noCallOptions, withKeyHeader } from './call-options.js';
 import { type ClientMethod, planCall } from './calling-context.js';
 import type { ContractMethods } from '../contract.js';

@@ -1,4 +1,4 @@
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import type { HeldItems } from '../../access/held-items.js';
 import { noQuotas } from '../../access/machine/quotas.js';
 import { callerHeader, isSystemService, userHeader } from '../../access/system-names.js';

@@ -1,6 +1,6 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { ClusterError } from '../../../core/errors.js';
-import { checkFunction } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkFunction } from '../../../base/option-checks.js';
 import type { HeldItems } from '../../access/held-items.js';
 import { checkConcurrency } from './call-options.js';
 import { CreditedQueue } from '../credited-queue.js';

@@ -1,6 +1,6 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import { headersBytesMax } from '../../../core/limits.js';
-import { utf8Length } from '../../../core/text.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import { headersBytesMax } from '../../../base/limits.js';
+import { utf8Length } from '../../../base/text.js';
 import type { Link } from '../../link/api.js';
 import { type CallHead, routesMax, traceCapability, writeCallMetadata } from '../call-metadata.js';
 import type { CallRoutes, ClientMethod } from './calling-context.js';

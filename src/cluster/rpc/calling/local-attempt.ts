@@ -1,7 +1,7 @@
-import type { ClusterError } from '../../../core/errors.js';
+import type { ClusterError } from '../../../base/errors.js';
 import type { LocalCheck } from './local-check.js';
 import type { AttemptListener, StreamAttempt } from './stream-attempt.js';
-import type { ErrorOrigin } from '../../../core/error-body.js';
+import type { ErrorOrigin } from '../../../base/error-body.js';
 import { readError, writeError } from '../remote-error.js';
 import type { AnswerPort, ServedCall } from '../serving/served-call.js';
 

@@ -1,6 +1,6 @@
-import { findDataFault } from '../../../core/data.js';
-import { errorText, withoutCode } from '../../../core/errors.js';
-import type { Logger } from '../../../core/logger.js';
+import { findDataFault } from '../../../base/data.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toReceived } from '../../../io/codec/data-codec.js';
 import { isHeavy } from '../../../io/codec/known-bytes.js';

@@ -1,9 +1,9 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { thrownToFields } from '../../../core/handler-bugs.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { thrownToFields } from '../../../base/handler-bugs.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import { isSystemService } from '../../access/system-names.js';
 import { Balancer } from '../machine/balance.js';
 import { RetryPolicy } from '../machine/retry-policy.js';

@@ -1,6 +1,6 @@
-import { errorText, readField } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { errorText, readField } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../link/api.js';
 import type { CallRoutes } from './calling-context.js';
 import type { ForeignRoute } from './foreign-routes.js';

@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { readField } from '../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { readField } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 
 /** The metadata of ScaleCube services is a map of headers. The server's configuration decides its encoding. */
 export interface ScalecubeHeaders {

@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import type { ErrorOrigin } from '../../../core/error-body.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import type { ErrorOrigin } from '../../../base/error-body.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { isLongValue, LongValueQueue } from '../../../io/codec/long-value-queue.js';
 import type { Stream, StreamFault, StreamSink } from '../../link/api.js';

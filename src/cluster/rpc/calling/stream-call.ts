@@ -1,8 +1,8 @@
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError, notRun } from '../../../core/errors.js';
-import { releaseSource } from '../../../core/release-source.js';
-import type { WheelEntry } from '../../../core/time/timer-wheel.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError, notRun } from '../../../base/errors.js';
+import { releaseSource } from '../../../base/release-source.js';
+import type { WheelEntry } from '../../../base/time/timer-wheel.js';
 import { isSystemService } from '../../access/system-names.js';
 import { retriedByCaller } from '../machine/retry-policy.js';
 import type { ActiveCall } from './call-queue.js';

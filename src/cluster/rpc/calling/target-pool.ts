@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { MonotonicMs } from '../../../core/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { isSystemService } from '../../access/system-names.js';
 import { isEdgeInstance } from '../edge-instance.js';
 import { idempotencyCapability } from '../idempotency-key.js';

@@ -1,6 +1,6 @@
 import { Breaker, type BreakerOptions } from '../machine/breaker.js';
 import { moveLatency } from '../machine/balance.js';
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { Link } from '../../link/api.js';
 import type { ServiceInstance } from '../api.js';
 import type { SelectCandidate } from '../service-types.js';

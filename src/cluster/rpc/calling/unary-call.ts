@@ -1,7 +1,7 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import { after, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError, notRun } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError, notRun } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { Timing } from '../../../io/metrics/latency.js';

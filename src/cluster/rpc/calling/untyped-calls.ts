@@ -1,7 +1,7 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { closableGenerator, readUntil } from '../../../core/closable-items.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { closableGenerator, readUntil } from '../../../base/closable-items.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { MethodKind } from '../api.js';
 import { findIncompatibility, type ServiceContract } from '../contract.js';
 import type { RpcInvokeOptions } from '../rpc-manager.js';

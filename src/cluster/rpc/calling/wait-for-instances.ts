@@ -1,5 +1,5 @@
-import { after } from '../../../core/clock.js';
-import { ClusterError, notRun } from '../../../core/errors.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, notRun } from '../../../base/errors.js';
 import type { ServiceDescription } from '../api.js';
 import type { RpcClients } from './rpc-clients.js';
 

@@ -1,6 +1,6 @@
 import type { ClientInterceptor, OutgoingCall } from '../service-types.js';
-import { ClusterError, type ErrorCode, isErrorCode } from '../../../core/errors.js';
-import { checkFunction, checkOptionNames, optionError } from '../../../core/option-checks.js';
+import { ClusterError, type ErrorCode, isErrorCode } from '../../../base/errors.js';
+import { checkFunction, checkOptionNames, optionError } from '../../../base/option-checks.js';
 import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `fallbackCalls`. */

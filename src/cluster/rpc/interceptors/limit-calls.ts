@@ -1,7 +1,7 @@
 import type { CallContext, ServerInterceptor } from '../service-types.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../core/option-checks.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../base/option-checks.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
 import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `limitCalls`. */

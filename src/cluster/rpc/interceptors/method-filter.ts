@@ -1,4 +1,4 @@
-import { optionError } from '../../../core/option-checks.js';
+import { optionError } from '../../../base/option-checks.js';
 
 /** The option that all ready interceptors have. */
 export interface MethodSelection {

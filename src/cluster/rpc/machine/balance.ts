@@ -1,6 +1,6 @@
-import { unreachable } from '../../../core/assert.js';
-import type { Random } from '../../../core/random.js';
-import { findRendezvous } from '../../../core/rendezvous.js';
+import { unreachable } from '../../../base/assert.js';
+import type { Random } from '../../../base/random.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
 
 /** An instance that can be called, as a balancer sees it. */
 export interface Candidate {

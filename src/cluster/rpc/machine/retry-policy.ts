@@ -1,7 +1,7 @@
-import { type ErrorCode, mayHaveRun } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import type { Random } from '../../../core/random.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import { type ErrorCode, mayHaveRun } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import type { Random } from '../../../base/random.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
 
 /** How failed calls are repeated. */
 export interface RetryOptions {

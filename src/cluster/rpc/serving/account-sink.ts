@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { StreamFault, StreamSink } from '../../link/api.js';
 import type { AccountCall } from './link-accounts.js';

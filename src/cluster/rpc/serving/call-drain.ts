@@ -1,4 +1,4 @@
-import type { ClusterError } from '../../../core/errors.js';
+import type { ClusterError } from '../../../base/errors.js';
 import type { ServedCall } from './served-call.js';
 
 /** A streaming call, or a request that an iterator answers. It may never end. */

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../core/errors.js';
-import { toObjectBytes } from '../../../core/heap-bytes.js';
-import { findJsonHeapBytes } from '../../../core/json-size.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toObjectBytes } from '../../../base/heap-bytes.js';
+import { findJsonHeapBytes } from '../../../base/json-size.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { jsonCodec } from '../../../io/codec/json-codec.js';
 import { MsgpackScanner, plainMode } from '../../../io/codec/msgpack-scan.js';

@@ -1,8 +1,8 @@
-import { Backlog } from '../../../core/backlog.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
-import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import { Backlog } from '../../../base/backlog.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
 import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { LinkCodec } from '../link-values.js';
 

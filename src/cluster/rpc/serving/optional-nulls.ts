@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { readField } from '../../../core/errors.js';
-import { isThenable } from '../../../core/thenable.js';
+import { readField } from '../../../base/errors.js';
+import { isThenable } from '../../../base/thenable.js';
 import type { ServedMethod } from './registration.js';
 
 type Result = StandardSchemaV1.Result<unknown>;

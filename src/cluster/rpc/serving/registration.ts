@@ -1,5 +1,5 @@
-import { isPlainObject } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
+import { isPlainObject } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
 import {
   checkFunction,
   checkInteger,
@@ -7,7 +7,7 @@ import {
   checkOptionNames,
   findTextsFault,
   optionError,
-} from '../../../core/option-checks.js';
+} from '../../../base/option-checks.js';
 import type { Counter } from '../../../io/metrics/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import type { MethodKind } from '../api.js';

@@ -1,5 +1,5 @@
-import { ByteReader } from '../../../core/bytes.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { ByteReader } from '../../../base/bytes.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import { flagDefine, readCallMetadata, type Route, type RoutedHead } from '../call-metadata.js';
 import type { ServedMethod } from './registration.js';
 

@@ -1,8 +1,8 @@
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { isLongInput, LongValueQueue } from '../../../io/codec/long-value-queue.js';
 import {
@@ -21,7 +21,7 @@ import { readCompositeMetadata } from '../composite-metadata.js';
 import { bringsDefinitions, LinkCodec, type LinkValues } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
-import type { ErrorOrigin } from '../../../core/error-body.js';
+import type { ErrorOrigin } from '../../../base/error-body.js';
 import { writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
 import { AccountSink } from './account-sink.js';

@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { ClusterError } from '../../../core/errors.js';
-import { isThenable } from '../../../core/thenable.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isThenable } from '../../../base/thenable.js';
 
 /** One fault that a schema found. */
 export interface SchemaFault {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /** What is left when all calls should be over. */
 export interface CallRemains {

@@ -1,7 +1,7 @@
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { type Logger, silentLogger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Logger, silentLogger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import { SharedTables } from '../../table/shared-tables.js';
 import type { RpcOptions } from '../rpc-options.js';
 import { NodeRpc } from '../node-rpc.js';

@@ -1,9 +1,9 @@
 import { call, channel, defineService, oneWay, stream } from '../contract.js';
 import type { NodeRpc } from '../node-rpc.js';
 import type { ServiceClient } from '../service-types.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findRandom, pickRandom, type Random } from '../../../core/random.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { CallChecker } from './call-checker.js';

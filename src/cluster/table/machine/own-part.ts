@@ -1,5 +1,5 @@
-import { sameBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { TableDigest } from '../../membership/api.js';
 import { rowHash } from './row-hash.js';
 import type { TableLimits } from './table-limits.js';

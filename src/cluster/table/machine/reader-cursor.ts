@@ -1,4 +1,4 @@
-import type { ByteWriter } from '../../../core/bytes.js';
+import type { ByteWriter } from '../../../base/bytes.js';
 import type { OwnPart, OwnRow } from './own-part.js';
 import type { TableLimits } from './table-limits.js';
 import { rowOps, tableMessages, writeHead } from './table-wire.js';

@@ -1,5 +1,5 @@
-import { type ByteReader, emptyBytes, sameBytes } from '../../../core/bytes.js';
-import type { NodeId } from '../../../core/ids.js';
+import { type ByteReader, emptyBytes, sameBytes } from '../../../base/bytes.js';
+import type { NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
 import { rowHash } from './row-hash.js';
 import type { TableLimits } from './table-limits.js';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../core/ids.js';
+import type { NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
 import type { TableChange } from '../api.js';
 

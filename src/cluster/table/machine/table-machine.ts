@@ -1,9 +1,9 @@
-import { assert } from '../../../core/assert.js';
-import { type ByteReader, ByteWriter } from '../../../core/bytes.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError } from '../../../core/errors.js';
-import { isSameNode, type NodeId } from '../../../core/ids.js';
+import { assert } from '../../../base/assert.js';
+import { type ByteReader, ByteWriter } from '../../../base/bytes.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isSameNode, type NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
 import type { DigestFrom, PumpCredit, TableCounts, TableEffects, TablePeer } from './table-effects.js';
 import { OwnPart } from './own-part.js';

@@ -10,8 +10,8 @@
  * `changes` bring a reader from revision `from` to `through`. The chunks of a snapshot are numbered by `index`. After
  * the last one the reader is at revision `base`, and the changes since `base` follow.
  */
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { wireVersionMin } from '../../../core/limits.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { wireVersionMin } from '../../../base/limits.js';
 import { tableNameBytesMax } from './table-limits.js';
 
 /** Kinds of messages, as on the wire. */

@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import type { Logger } from '../../../core/logger.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import type { ReadDeviceHistory } from '../../devices/api.js';

@@ -1,7 +1,7 @@
 /** What a feature needs to write to an outside system through a bridge with an end of its own. */
 import type { FeatureHost } from '../../../host/feature.js';
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { BridgeInfo } from '../api.js';
 import type { EndState } from '../end-state.js';

@@ -1,7 +1,7 @@
 import type { ConnectionTest } from '../../../host/resource-kind.js';
 import pc from 'picocolors';
 import type { BridgeInfo, BridgeServerInfo } from '../api.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 /** A bridge in a list. */
 export function bridgeToLine({ name, type, state, trouble, counters, intake }: BridgeInfo): string {

@@ -1,5 +1,5 @@
 /** Helpers for the client libraries of outside systems. */
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
 
 /** The same memory as a Buffer. */

@@ -4,9 +4,9 @@ import { connect as connectTls } from 'node:tls';
 import type * as JetStream from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
 import type { Resolved } from '../../../config/field.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { textToBytes, utf8Length } from '../../../core/text.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { textToBytes, utf8Length } from '../../../base/text.js';
 import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type {
   BridgeContext,

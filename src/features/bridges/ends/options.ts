@@ -1,6 +1,6 @@
 /** The fields of the built-in ends. This file loads no client. */
 import type { Group } from '../../../config/field.js';
-import { utf8Length } from '../../../core/text.js';
+import { utf8Length } from '../../../base/text.js';
 import {
   boolean,
   choice,

@@ -1,6 +1,6 @@
-import { type Clock, type MonotonicMs, after } from '../../../core/clock.js';
-import { errorText, withoutCode } from '../../../core/errors.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { type Clock, type MonotonicMs, after } from '../../../base/clock.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { finishSoon } from '../../../io/codec/codec-queue.js';
 import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
 

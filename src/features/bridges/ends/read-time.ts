@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findEpochMs, findIsoTimeMs } from '../../../core/time/epoch.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import { isTimeValue } from './values.js';
 

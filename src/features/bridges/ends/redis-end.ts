@@ -1,8 +1,8 @@
 import { isIP } from 'node:net';
 import type * as Redis from '@redis/client';
-import { after } from '../../../core/clock.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { within } from '../../../core/time/waiting.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
 import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type {
   BridgeContext,

@@ -1,8 +1,8 @@
 /** Converts results of expressions for systems that have types. */
-import { isDate, isMap, isPlainObject } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
-import { toJson } from '../../../core/plain-json.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { isDate, isMap, isPlainObject } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toJson } from '../../../base/plain-json.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { toJsonInSlices } from '../../../io/codec/json-writer.js';
 
 /** The fields of an object or map. Throws for other values. */

@@ -1,6 +1,6 @@
 /** The kinds of fields that only bridges have. They need the language and the secrets of their file. */
-import { must } from '../../../core/assert.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { isRecord } from '../../../config/faults.js';
 import type { Field, Reading, ReadOptions } from '../../../config/field.js';
 import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';

@@ -1,7 +1,7 @@
-import { assert } from '../../../core/assert.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { secretOptionError } from '../../../core/option-checks.js';
-import { toJson } from '../../../core/plain-json.js';
+import { assert } from '../../../base/assert.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import { secretOptionError } from '../../../base/option-checks.js';
+import { toJson } from '../../../base/plain-json.js';
 import { isRecord, pathToText } from '../../../config/faults.js';
 import {
   type Field,

@@ -1,4 +1,4 @@
-import { optionError, withoutUndefined } from '../../../core/option-checks.js';
+import { optionError, withoutUndefined } from '../../../base/option-checks.js';
 import type { FailoverRules } from '../machine/failover.js';
 import type { SendRules } from '../machine/send-window.js';
 import type { BridgeConnector, BridgeEnd } from '../api/bridge.js';

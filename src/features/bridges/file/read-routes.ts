@@ -1,10 +1,10 @@
 import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
-import { bytesToText } from '../../../core/text.js';
-import type { Sliced } from '../../../core/time/slices.js';
-import { parsePattern, type TopicPattern, topicSegment } from '../../../core/topic.js';
+import { bytesToText } from '../../../base/text.js';
+import type { Sliced } from '../../../base/time/slices.js';
+import { parsePattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
 import { isText } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
 import { type RouteTexts, textsToTraits } from '../machine/route-traits.js';
 import type { Expression, OfEvent } from './field-kinds.js';

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { errorText, readField, withoutCode } from '../../../base/errors.js';
 
 /** Returns what reads a variable or a file of the node. Throws if the bridge may not read it. */
 export type SecretSource = (kind: 'env' | 'file', name: string) => () => Promise<string>;

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /** What is known about a message that has failed alone, without a clear reason. */
 export interface Suspicion {

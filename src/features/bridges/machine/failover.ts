@@ -1,5 +1,5 @@
-import type { Random } from '../../../core/random.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import type { Random } from '../../../base/random.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import type { BridgeServerInfo } from '../api/bridge-results.js';
 
 /** The times of a failover. The pause doubles for each server, and for each round through the list. */

@@ -1,4 +1,4 @@
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 
 /** The id of a message. */
 export const idHeader = 'scalebus-id';

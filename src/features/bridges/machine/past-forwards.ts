@@ -1,5 +1,5 @@
 /** Earlier releases name the forward of a record only by its place. The progress therefore keeps the forwards under which waiting records came. */
-import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../core/topic.js';
+import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
 
 /** What decides whether a forward takes a topic, and what it is known by. */
 export interface ForwardOutline {

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { BridgeCounters } from '../api/bridge-results.js';
 import type { PastForwards } from './past-forwards.js';
 

@@ -1,5 +1,5 @@
 /** Finds a forward or subscription again after an edit of its bridge. See docs/decisions/0063-a-message-keeps-its-forward.md. */
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 
 /** The fields of a route as texts, in four groups. `remote` is its place at the server, and `local` its topics on the bus. */
 export type RouteTexts = Readonly<Record<(typeof groups)[number], string>>;

@@ -1,4 +1,4 @@
-import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
+import { type Retry, retryDelayMs } from '../../../base/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
 import { type Accused, Blame } from './blame.js';
 import { chooseWitness } from './choose-witness.js';

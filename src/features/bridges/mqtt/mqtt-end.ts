@@ -1,4 +1,4 @@
-import { textToBytes } from '../../../core/text.js';
+import { textToBytes } from '../../../base/text.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.js';
 import { MqttLink } from './mqtt-link.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { Pending } from '../../../core/pending.js';
+import { ClusterError } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { Pending } from '../../../base/pending.js';
 import { type ClientLogin, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
 import type { Connection } from '../../../io/transport/connections.js';

@@ -1,5 +1,5 @@
-import { Pending } from '../../../core/pending.js';
-import { utf8Length } from '../../../core/text.js';
+import { Pending } from '../../../base/pending.js';
+import { utf8Length } from '../../../base/text.js';
 import { idHeader } from '../machine/marks.js';
 import type { ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
 import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';

@@ -1,4 +1,4 @@
-import { textToBytes, utf8Length } from '../../../core/text.js';
+import { textToBytes, utf8Length } from '../../../base/text.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
 import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';

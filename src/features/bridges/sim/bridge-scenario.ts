@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { BridgeInfo } from '../api.js';
 import { MemoryRegistry } from '../../../state/registry/sim/memory-registry.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { addsUp, findArrivalFaults } from './bridge-checker.js';
 import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
-import { pickRandom } from '../../../core/random.js';
+import { pickRandom } from '../../../base/random.js';
 
 /** A bridge to three MQTT servers. Seeds take turns: one node with power failures, three nodes of which one is lost, and partitions in both modes. */
 export const bridgeScenario: SimScenario = {

@@ -1,5 +1,5 @@
-import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';

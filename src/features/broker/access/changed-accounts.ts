@@ -1,8 +1,8 @@
 import type { Access } from '../../../cluster/access/api.js';
 import type { SessionRights } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashText } from '../../../core/hash.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashText } from '../../../base/hash.js';
 
 /** An account whose stored sessions need a check, with a hash of its present rights. */
 export type ChangedAccount = readonly [user: string, rightsHash: number];

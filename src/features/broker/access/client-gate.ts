@@ -1,8 +1,8 @@
-import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { hashText } from '../../../core/hash.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import type { Logger } from '../../../core/logger.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { hashText } from '../../../base/hash.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import type { Logger } from '../../../base/logger.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import {
   type BrokerAdmission,
@@ -21,9 +21,9 @@ import type { ClientNames } from './topic-rules.js';
 import { admissionToGrants, type Admitted, keepPass, type Login, type Verdict } from './admitted.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, readLoginName, tenantName, toClusterName } from '../../../core/tenant-names.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, readLoginName, tenantName, toClusterName } from '../../../base/tenant-names.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
 import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
 

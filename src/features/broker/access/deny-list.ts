@@ -1,9 +1,9 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
-import { findTenant, readLoginName } from '../../../core/tenant-names.js';
-import { cautiousMs, majorityMs } from '../../../core/time/cautious-time.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.js';
+import { findTenant, readLoginName } from '../../../base/tenant-names.js';
+import { cautiousMs, majorityMs } from '../../../base/time/cautious-time.js';
 import type { ClientNames } from './topic-rules.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 

@@ -1,5 +1,5 @@
-import { errorText } from '../../../core/errors.js';
-import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
+import { errorText } from '../../../base/errors.js';
+import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.js';
 import { type Pattern, toPattern } from '../../../expression/patterns.js';
 import { readTerms, type Term } from './erlang-terms.js';
 import { lineError, readLines } from './file-lines.js';

@@ -1,8 +1,8 @@
 import type { Access } from '../../../cluster/access/api.js';
 import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { countSteps, SliceQueue } from '../../../core/time/slices.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { countSteps, SliceQueue } from '../../../base/time/slices.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { ConnectedClient, GroupMember } from '../broker-context.js';
 

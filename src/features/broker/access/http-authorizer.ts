@@ -1,6 +1,6 @@
-import { findAddress } from '../../../core/address.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
+import { findAddress } from '../../../base/address.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
 import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
 import type { AuthorizerOptions } from './access-options.js';

@@ -1,6 +1,6 @@
 import type { Holding } from '../../../cluster/access/usage.js';
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
 import { pingresp } from '../../../io/mqtt/machine/write-packet.js';
 import type { BrokerContext } from '../broker-context.js';
 

@@ -1,6 +1,6 @@
 import type { Access } from '../../../cluster/access/api.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
-import type { Logger } from '../../../core/logger.js';
+import type { Logger } from '../../../base/logger.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import { isHook } from '../../devices/api/directory.js';

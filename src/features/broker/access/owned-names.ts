@@ -1,4 +1,4 @@
-import { findTenant, readLoginName, toOwnName } from '../../../core/tenant-names.js';
+import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.js';
 
 /**
  * Says who may use a client id, or the name of a shared subscription. A name that matches a pattern of some users belongs to those users. Other

@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { levelsCover, levelsOverlap, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerRights } from '../access.js';
 

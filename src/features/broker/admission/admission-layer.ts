@@ -1,6 +1,6 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import { Alarm } from '../../../core/time/alarm.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { Alarm } from '../../../base/time/alarm.js';
 import type { Layer } from '../../../io/transport/layered-listener.js';
 import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/throttled-handshakes.js';
 import type { LoginQueue, PendingLogin } from './login-queue.js';

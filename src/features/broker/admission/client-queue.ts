@@ -1,5 +1,5 @@
-import { OverloadQueue } from '../../../core/collections/overload-queue.js';
-import { remoteToSource } from '../../../core/ip-range.js';
+import { OverloadQueue } from '../../../base/collections/overload-queue.js';
+import { remoteToSource } from '../../../base/ip-range.js';
 
 /** Further waiting clients of one address go to the second queue. */
 const fewPerSource = 4;

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { standingMs } from '../../../core/collections/overload-queue.js';
-import { Alarm } from '../../../core/time/alarm.js';
+import type { Clock } from '../../../base/clock.js';
+import { standingMs } from '../../../base/collections/overload-queue.js';
+import { Alarm } from '../../../base/time/alarm.js';
 import type { Concern } from '../../../host/concerns.js';
 import { limitMin, LoginLimit } from '../machine/login-limit.js';
 import { ClientQueue } from './client-queue.js';

@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { SortedPage } from '../../../core/collections/sorted-pages.js';
+import type { SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Answer, ClientReport, ClientSummary } from '../machine/slot/commands.js';
 import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';

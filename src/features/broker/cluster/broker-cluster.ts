@@ -1,9 +1,9 @@
-import type { Clock } from '../../../core/clock.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
-import { Pending } from '../../../core/pending.js';
-import type { Random } from '../../../core/random.js';
-import { Ticker } from '../../../core/time/ticker.js';
-import { doubtMs, dueNowMs, majorityMs } from '../../../core/time/cautious-time.js';
+import type { Clock } from '../../../base/clock.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
+import { Pending } from '../../../base/pending.js';
+import type { Random } from '../../../base/random.js';
+import { Ticker } from '../../../base/time/ticker.js';
+import { doubtMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
 import type { Concerns } from '../../../host/concerns.js';
 import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';

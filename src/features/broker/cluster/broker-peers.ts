@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { type Live, LiveList } from '../../../core/collections/live-list.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { type Live, LiveList } from '../../../base/collections/live-list.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { PeerReply, PeerRequest } from '../machine/slot/commands.js';
 import { decode, encode } from '../machine/slot/layout.js';
 import { replyLayout, requestLayout } from '../machine/slot/peer-wire.js';

@@ -1,6 +1,6 @@
 import type { EventBus } from '../../../cluster/bus/event-bus.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { findRecipient } from '../../../io/mqtt/machine/topic-filter.js';
 import { findBusTopic, mqttPatterns } from '../../../io/mqtt/machine/topic-map.js';

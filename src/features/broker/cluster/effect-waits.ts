@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { BrokerPeers } from './broker-peers.js';
 import { answerToCode } from './slot-outbox.js';

@@ -1,6 +1,6 @@
 import type { QueueState } from '../../../cluster/access/usage.js';
-import type { Clock } from '../../../core/clock.js';
-import { findTenant, isTenantMqttTopic, mqttRootOf } from '../../../core/tenant-names.js';
+import type { Clock } from '../../../base/clock.js';
+import { findTenant, isTenantMqttTopic, mqttRootOf } from '../../../base/tenant-names.js';
 import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import { isLossless, type SessionLimits } from '../machine/session.js';
 import type { BrokerSlot } from '../machine/slot/broker-slot.js';

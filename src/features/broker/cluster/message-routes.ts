@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
+import type { Clock } from '../../../base/clock.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { SharedGroup } from '../machine/shared-group.js';

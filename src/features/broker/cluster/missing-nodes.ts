@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Clock } from '../../../base/clock.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Concern, Concerns } from '../../../host/concerns.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
 import { type Absence, gapMsMax, mergedMs, type SlotGaps, unmet } from '../machine/slot/slot-gaps.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import type { DirectNotice, Notice, NoticesRequest } from '../machine/slot/commands.js';
 import type { Serial } from '../machine/slot/records.js';
 import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';

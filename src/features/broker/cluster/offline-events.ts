@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { nextTurn } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { nextTurn } from '../../../base/time/waiting.js';
 import type { BrokerPeers } from './broker-peers.js';
 
 /**

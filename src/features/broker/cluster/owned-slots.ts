@@ -1,10 +1,10 @@
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
-import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
-import { TurnBudget } from '../../../core/time/turn-budget.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { Answer, CommandsRequest, ListRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';

@@ -1,9 +1,9 @@
-import type { Clock, MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashBytes, hashText } from '../../../core/hash.js';
-import type { Backoff } from '../../../core/time/backoff.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { sleep } from '../../../core/time/waiting.js';
+import type { Clock, MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashBytes, hashText } from '../../../base/hash.js';
+import type { Backoff } from '../../../base/time/backoff.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { ResolvedBrokerLimits } from '../options.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Answer } from '../machine/slot/commands.js';
 import { bridgeStateFilter } from '../../../cluster/access/system-names.js';

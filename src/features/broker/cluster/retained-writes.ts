@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { endsInTime, nextTurn } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { endsInTime, nextTurn } from '../../../base/time/waiting.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { type Answer, done } from '../machine/slot/commands.js';
 import type { BrokerPeers } from './broker-peers.js';

@@ -1,7 +1,7 @@
 import type { Subjects } from '../../../cluster/access/grants.js';
 import type { LateChange, Revocation, SessionRights } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../core/clock.js';
-import { settleMs } from '../../../core/limits.js';
+import type { Clock } from '../../../base/clock.js';
+import { settleMs } from '../../../base/limits.js';
 import type { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { SlotClients } from '../machine/slot/slot-clients.js';
 import type { SlotClient } from '../machine/slot/slot-queues.js';

@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { memberTerms, type MemberView, type SharedGroup, type SharedStrategy } from '../machine/shared-group.js';

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { after, type Clock } from '../../../core/clock.js';
+import { must } from '../../../base/assert.js';
+import { after, type Clock } from '../../../base/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
 import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';

@@ -1,4 +1,4 @@
-import { mergePages, type SortedPage } from '../../../core/collections/sorted-pages.js';
+import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Answer, ListRequest } from '../machine/slot/commands.js';
 import type { BrokerCluster } from './broker-cluster.js';
 

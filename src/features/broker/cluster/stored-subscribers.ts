@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { countSteps, type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import type { Clock } from '../../../base/clock.js';
+import { countSteps, type Sliced, SliceQueue } from '../../../base/time/slices.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Session, Subscription } from '../machine/session.js';
 import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-host.js';

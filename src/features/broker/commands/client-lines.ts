@@ -1,9 +1,9 @@
-import { timeToText } from '../../../core/date-text.js';
-import { toJson } from '../../../core/plain-json.js';
-import { bytesToText } from '../../../core/text.js';
+import { timeToText } from '../../../base/date-text.js';
+import { toJson } from '../../../base/plain-json.js';
+import { bytesToText } from '../../../base/text.js';
 import type { DenyRule } from '../access/deny-list.js';
 import type { RebalanceReport, ShownClient, ShownReport, ShownRetained } from '../admin-rows.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 const shownBytesMax = 80;
 

@@ -1,4 +1,4 @@
-import type { Logger } from '../../../core/logger.js';
+import type { Logger } from '../../../base/logger.js';
 import type { DeviceProtocol } from '../../devices/api/device.js';
 import type { BrokerDevices } from './device-view.js';
 import { RetainedReplay } from './retained-replay.js';

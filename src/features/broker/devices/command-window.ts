@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { packetIdMax } from '../machine/session.js';
 
 interface Command {

@@ -1,6 +1,6 @@
-import { SmallMap } from '../../../core/collections/small-map.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { headersBytesMax, headersMax } from '../../../core/limits.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { headersBytesMax, headersMax } from '../../../base/limits.js';
 import { Delivery } from '../machine/delivery.js';
 import { Message, type MessageFields } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
@@ -31,7 +31,7 @@ import { toPublisher } from '../api/event-message.js';
 import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 import type { ReadRetained, RetainedReplay } from './retained-replay.js';
-import { mqttRootOf, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 
 /** The device gateway on the listeners of a broker. */
 export interface BrokerDevices {

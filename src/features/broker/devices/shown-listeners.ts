@@ -1,5 +1,5 @@
-import { type Address, findAddress } from '../../../core/address.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { type Address, findAddress } from '../../../base/address.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { clientCertificates } from '../../../io/tls/tls-options.js';
 import { type ListenerLogin, showDeviceListener } from '../../devices/api/device-listeners.js';

@@ -1,7 +1,7 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../../core/clock.js';
-import { OverloadQueue } from '../../../core/collections/overload-queue.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.js';
+import { OverloadQueue } from '../../../base/collections/overload-queue.js';
 import type { Connection } from '../../../io/transport/connections.js';
-import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /**
  * Connections that wait until earlier ones are admitted or refused. Nothing is read from them meanwhile. After an outage all devices connect

@@ -1,5 +1,5 @@
-import type { Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import type { Admission, Authenticate, DeviceClient, DeviceRef } from '../../devices/api/device.js';
 import type { SessionFeatures, SessionOwner, SessionRequest } from '../../devices/api/session-owner.js';
 import type { MqttCounters } from './mqtt-counters.js';

@@ -1,9 +1,9 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { type FrameAnswer, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
-import { atGridBefore } from '../../../core/time/grid.js';
-import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { atGridBefore } from '../../../base/time/grid.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
 import type { Stranger } from '../../../io/transport/stranger-limit.js';
 import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.js';

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
-import { headersBytesMax } from '../../../core/limits.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
+import { headersBytesMax } from '../../../base/limits.js';
 import type {
   ClientEnd,
   CloseReason,

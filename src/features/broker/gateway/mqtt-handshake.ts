@@ -1,6 +1,6 @@
-import { CancelSource } from '../../../core/cancel.js';
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
+import { CancelSource } from '../../../base/cancel.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { DeviceClient } from '../../devices/api/device.js';
 import type { SessionGrant, SessionOwner, SessionRefusal, SessionRequest } from '../../devices/api/session-owner.js';
@@ -10,9 +10,9 @@ import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { isPassing, type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
 import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 
 /** What the first phase of a connection needs. */
 export interface HandshakeDeps {

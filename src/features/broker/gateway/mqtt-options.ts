@@ -1,5 +1,5 @@
-import { type Address, addressToText, isLoopbackHost } from '../../../core/address.js';
-import { ClusterError } from '../../../core/errors.js';
+import { type Address, addressToText, isLoopbackHost } from '../../../base/address.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Given, Resolved } from '../../../config/field.js';
 import { read } from '../../../config/read.js';
 import type { Authenticate } from '../../devices/api/device.js';

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { TransportMessage } from '../../devices/api/device.js';
-import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /** What the QoS 1 sender needs. */
 export interface OutgoingDeps {

@@ -1,4 +1,4 @@
-import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../core/limits.js';
+import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 import { isWellFormedFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { UserProperty } from '../../../io/mqtt/machine/packets.js';
 

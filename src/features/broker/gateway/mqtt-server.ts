@@ -1,10 +1,10 @@
-import { type Address, addressToText } from '../../../core/address.js';
-import { assert, must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import { type Address, addressToText } from '../../../base/address.js';
+import { assert, must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.js';
 import type { DeviceClient, NetworkComponent } from '../../devices/api/device.js';
 import type { PacketOwner } from '../../../io/mqtt/packet-owner.js';

@@ -1,11 +1,11 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import type { LimitedLog } from '../../../core/limited-log.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../../io/mqtt/packet-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../core/time/when-overdue.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /** What a connection of a packet owner needs. */
 export interface PacketPortDeps {

@@ -1,6 +1,6 @@
 import { TopicOwners } from '../../../cluster/access/topic-owners.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { KeyLimit } from '../../../core/time/rate-limit.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { KeyLimit } from '../../../base/time/rate-limit.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import { loadDevices } from '../../devices/api/directory.js';

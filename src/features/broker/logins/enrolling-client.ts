@@ -1,5 +1,5 @@
 import { Principal, type PrincipalFacts } from '../../../cluster/access/principal.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import { type Admitted, keepPass } from '../access/admitted.js';
 

@@ -1,9 +1,9 @@
 import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights } from '../access/topic-rules.js';
-import { findAddress } from '../../../core/address.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { bytesToText } from '../../../core/text.js';
+import { findAddress } from '../../../base/address.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { bytesToText } from '../../../base/text.js';
 import type { HttpLogin } from './login-options.js';
 import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { DeviceRef } from '../../devices/api/device.js';
 import { type Products, productsOf } from '../../devices/api/node-products.js';
 import { isSameSecret } from './password-hashes.js';

@@ -10,16 +10,16 @@ import {
 } from 'jose';
 import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights } from '../access/topic-rules.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { readField } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { bytesToText } from '../../../core/text.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { readField } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { bytesToText } from '../../../base/text.js';
 import type { JwtLogin } from './login-options.js';
 import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { isPem } from '../../../io/tls/tls-options.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
-import { timeToDate } from '../../../core/date-text.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import { timeToDate } from '../../../base/date-text.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {

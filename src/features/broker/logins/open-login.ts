@@ -1,10 +1,10 @@
 import type { Devices } from '../../devices/api.js';
 import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import type { Login } from '../access/admitted.js';
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
-import { readLoginName } from '../../../core/tenant-names.js';
+import { readLoginName } from '../../../base/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
 import { DeviceRights } from './device-rights.js';
 import { createJetLinksLogin } from './jetlinks-login.js';

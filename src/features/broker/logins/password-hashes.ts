@@ -1,9 +1,9 @@
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { lineError, readLines } from '../access/file-lines.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError } from '../../../core/errors.js';
-import { bytesToText } from '../../../core/text.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError } from '../../../base/errors.js';
+import { bytesToText } from '../../../base/text.js';
 
 /** Says whether a password is the right one. */
 export type CheckPassword = (password: Uint8Array) => boolean | Promise<boolean>;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights, type ClientNames } from '../access/topic-rules.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { RunQuery, SqlLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret } from './password-hashes.js';
 import { findDatabaseKind } from '../../../io/sql/database-kind.js';
@@ -9,7 +9,7 @@ import { unusedWarning } from '../../../io/sql/database-parameters.js';
 import { DatabasePool } from '../../../io/sql/database-pool.js';
 import { type DatabaseAddress, readPoolUrl } from '../../../io/sql/database-url.js';
 import { loadPoolDriver } from '../../../io/sql/sql-drivers.js';
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 interface Database {

@@ -1,7 +1,7 @@
 import type { Access } from '../../../cluster/access/api.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import type { Admission, Authenticate } from '../../devices/api/device.js';
 import { badCredentials, type BrokerRights } from '../access.js';
 import { admissionToGrants, keepPass, type Login, type Verdict } from '../access/admitted.js';

@@ -1,6 +1,6 @@
-import { readLoginName } from '../../../core/tenant-names.js';
-import { textToBytes } from '../../../core/text.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import { readLoginName } from '../../../base/tenant-names.js';
+import { textToBytes } from '../../../base/text.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';

@@ -1,5 +1,5 @@
-import { SmallMap } from '../../../core/collections/small-map.js';
-import type { MonotonicMs } from '../../../core/clock.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { Delivery } from './delivery.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';

@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import { SmallMap } from '../../../core/collections/small-map.js';
+import { must } from '../../../base/assert.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
 import { Delivery, type DeliveryWishes } from './delivery.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import { SmallMap } from '../../../core/collections/small-map.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
 import type { Delivery } from './delivery.js';
 import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';

@@ -1,4 +1,4 @@
-import { findRendezvous } from '../../../core/rendezvous.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
 import type { CurrentGroupStrategy } from '../../../cluster/bus/api.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { lesserQos } from './router.js';

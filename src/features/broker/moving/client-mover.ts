@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../../core/clock.js';
+import { after, type Clock } from '../../../base/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { MoveOrder } from '../admin-rows.js';
 import type { ConnectedClient } from '../broker-context.js';

@@ -1,4 +1,4 @@
-import { sleep } from '../../../core/time/waiting.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { Broker } from '../broker.js';
 import { MovePace } from '../machine/move-pace.js';

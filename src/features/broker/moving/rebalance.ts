@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { MoveOrder, RebalanceReport, RebalanceRequest } from '../admin-rows.js';
 import { MovePace, type Pressure } from '../machine/move-pace.js';

@@ -1,4 +1,4 @@
-import { findRandom, type Random } from '../../../core/random.js';
+import { findRandom, type Random } from '../../../base/random.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 import { findWillFaults } from './sessions-checker.js';
 import { SimMqttClient } from './sim-mqtt-client.js';

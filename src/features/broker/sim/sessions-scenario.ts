@@ -1,7 +1,7 @@
-import { after } from '../../../core/clock.js';
-import { isBytes } from '../../../core/data.js';
-import { findRandom, type Random } from '../../../core/random.js';
-import { bytesToText } from '../../../core/text.js';
+import { after } from '../../../base/clock.js';
+import { isBytes } from '../../../base/data.js';
+import { findRandom, type Random } from '../../../base/random.js';
+import { bytesToText } from '../../../base/text.js';
 import { type SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { mergedMs } from '../machine/slot/slot-gaps.js';

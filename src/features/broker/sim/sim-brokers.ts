@@ -4,7 +4,7 @@ import { ClientGate } from '../access/client-gate.js';
 import { Broker } from '../broker.js';
 import { createBrokerCounters } from '../broker-counters.js';
 import { type BrokerLimits, brokerLimits } from '../options.js';
-import { assert } from '../../../core/assert.js';
+import { assert } from '../../../base/assert.js';
 import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
 import { otherNodesOf } from '../cluster/other-nodes.js';

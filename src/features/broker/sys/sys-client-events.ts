@@ -1,9 +1,9 @@
 import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
 import type { BusApi, BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import type { Clock } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
-import { remoteToHost } from '../../../core/ip-range.js';
-import { textToBytes } from '../../../core/text.js';
+import type { Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import { remoteToHost } from '../../../base/ip-range.js';
+import { textToBytes } from '../../../base/text.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
 import { toLevel } from './sys-values.js';

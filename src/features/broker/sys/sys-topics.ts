@@ -1,6 +1,6 @@
-import type { CancelTimer, Clock, MonotonicMs } from '../../../core/clock.js';
-import { textToBytes } from '../../../core/text.js';
-import { every } from '../../../core/time/every.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
+import { textToBytes } from '../../../base/text.js';
+import { every } from '../../../base/time/every.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { BrokerPeers } from '../cluster/broker-peers.js';
 import { type SysFacts, SysValues } from './sys-values.js';

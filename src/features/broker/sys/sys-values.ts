@@ -1,5 +1,5 @@
-import { timeToText } from '../../../core/date-text.js';
-import { packageVersion } from '../../../core/version.js';
+import { timeToText } from '../../../base/date-text.js';
+import { packageVersion } from '../../../base/version.js';
 import type { BrokerCounters } from '../broker-counters.js';
 
 /** Bytes of admitted clients, as packets and as payloads. They only grow. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { DeviceInfo } from '../api.js';
@@ -6,7 +6,7 @@ import { devicesContract } from '../operations.js';
 import { nameToRef } from '../directory/device-name.js';
 import { loadDevices } from './directory.js';
 import { askForLabels } from './follow-labels.js';
-import type { OrderedValues } from '../../../core/report-order.js';
+import type { OrderedValues } from '../../../base/report-order.js';
 
 export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
 export { findOwnRow } from '../tenant-calls.js';

@@ -1,6 +1,6 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import type { Address } from '../../../core/address.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Address } from '../../../base/address.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { LoginPass } from './login-pass.js';
 import type { ServiceAnswer, ServiceQuestion } from './service-questions.js';

@@ -1,12 +1,12 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import { defineDeviceProtocol } from '../gateway/define-device-protocol.js';
 import type { ProtocolDefinition } from './device-definition.js';
 import type { DeviceProtocol } from './device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
-import { assert } from '../../../core/assert.js';
+import { assert } from '../../../base/assert.js';
 import { findSpelling, readSpelt } from '../../../config/similar-names.js';
 
 /** What the option `resources` of a node says to the documents of listeners. */

@@ -1,7 +1,7 @@
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import { usageOf } from '../../../host/node-usage.js';
 import type { DeviceRef } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -10,7 +10,7 @@ import { findName, nameToRef, toRefAtHub } from '../directory/device-name.js';
 import type { EdgeDevices } from '../directory/edge-devices.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import { sendWithValues, type ValuesRequest } from '../directory/edge-values.js';
-import { PushQueue } from '../../../core/collections/push-queue.js';
+import { PushQueue } from '../../../base/collections/push-queue.js';
 import { devicesContract } from '../operations.js';
 import { devicesOf, loadDevices } from './directory.js';
 

@@ -1,9 +1,9 @@
 import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import { readField } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { readLoginName, toClusterName } from '../../../core/tenant-names.js';
-import { every } from '../../../core/time/every.js';
+import { readField } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { readLoginName, toClusterName } from '../../../base/tenant-names.js';
+import { every } from '../../../base/time/every.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { eachPage } from '../../../host/operations/paging.js';

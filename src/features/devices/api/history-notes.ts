@@ -1,7 +1,7 @@
 import type { BusApi } from '../../../cluster/bus/api.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { topicSegment } from '../../../core/topic.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.js';
 import { perNode } from '../../../host/host-of.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
 import type { Sinks } from '../../../state/sinks/api.js';

@@ -1,5 +1,5 @@
 import type { GuessLimit, LoginTry } from '../../../cluster/access/guess-limit.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import type { Authenticate, ConnectAttempt } from './device.js';
 
 /** A client that is held back must try again later, and must not take its secret for wrong, unless that is an expired token. */

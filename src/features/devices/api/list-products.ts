@@ -1,6 +1,6 @@
 import { parseYaml } from '../../../config/yaml.js';
-import { readField } from '../../../core/errors.js';
-import { finishNow } from '../../../core/time/slices.js';
+import { readField } from '../../../base/errors.js';
+import { finishNow } from '../../../base/time/slices.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import type { ResourceInfo } from '../../../state/resources/api.js';
 import { get } from '../../../state/resources/api/resource-changes.js';

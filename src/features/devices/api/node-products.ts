@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import type { Product } from './product.js';
 import { perNode } from '../../../host/host-of.js';
 

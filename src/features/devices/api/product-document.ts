@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { readProductInSlices } from '../models/read-product.js';
 import { placeError } from '../products/yaml-documents.js';

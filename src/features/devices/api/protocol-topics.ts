@@ -1,9 +1,9 @@
 import { deviceLevels } from '../../../cluster/access/device-topics.js';
 import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { hashText } from '../../../core/hash.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { every } from '../../../core/time/every.js';
+import { hashText } from '../../../base/hash.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { every } from '../../../base/time/every.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { DeviceProtocol } from './device.js';

@@ -1,4 +1,4 @@
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { findName, nameToRef } from '../directory/device-name.js';

@@ -1,4 +1,4 @@
-import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { errorText, readField, withoutCode } from '../../../base/errors.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import { findName } from '../directory/device-name.js';
 import { listWire } from '../operations.js';

@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { Authenticate } from './device.js';
 import { deviceRevocationsOf, isHook } from './directory.js';

@@ -1,4 +1,4 @@
-import type { CancelToken } from '../../../core/cancel.js';
+import type { CancelToken } from '../../../base/cancel.js';
 import type { ConnectAttempt, DeviceClient, DeviceRef, TransportMessage } from './device.js';
 import type { LoginPass } from './login-pass.js';
 

@@ -1,9 +1,9 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { FaultLog } from '../../../core/fault-log.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
-import { onGrid } from '../../../core/time/grid.js';
+import { FaultLog } from '../../../base/fault-log.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { onGrid } from '../../../base/time/grid.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { readinessOf } from '../../../host/readiness.js';

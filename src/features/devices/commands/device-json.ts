@@ -1,8 +1,8 @@
 import { isRecord } from '../../../config/faults.js';
-import { dataDepthMax } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkOptionNames } from '../../../core/option-checks.js';
-import { parseExactJson } from '../../../core/parse-json.js';
+import { dataDepthMax } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkOptionNames } from '../../../base/option-checks.js';
+import { parseExactJson } from '../../../base/parse-json.js';
 import type { DeviceEntry } from '../api.js';
 import { checkEntry } from '../directory/device-entry.js';
 

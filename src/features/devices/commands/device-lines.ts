@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { toJson } from '../../../core/plain-json.js';
-import { timeToText } from '../../../core/date-text.js';
+import { toJson } from '../../../base/plain-json.js';
+import { timeToText } from '../../../base/date-text.js';
 import type {
   DeviceCommandOutcome,
   DeviceInfo,
@@ -11,7 +11,7 @@ import type {
 } from '../api.js';
 import { findDisplayName, listOtherLabels } from '../api/display-name.js';
 import type { ProductModel } from '../api/product.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
 

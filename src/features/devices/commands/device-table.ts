@@ -1,6 +1,6 @@
-import { escapeControls } from '../../../core/log-text.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { isLongInteger } from '../../../core/parse-json.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { isLongInteger } from '../../../base/parse-json.js';
 import type { ExportedDevice } from '../api.js';
 import { nameToRef } from '../directory/device-name.js';
 import { isRounded, jsonMark, protectCell, restTitle } from './device-cells.js';

@@ -1,7 +1,7 @@
 import { createWriteStream } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import type { ExportedDevice } from '../api.js';

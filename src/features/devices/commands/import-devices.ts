@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { Spellings } from '../../../config/spellings.js';
-import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { findTenant } from '../../../core/tenant-names.js';
-import { bytesToText } from '../../../core/text.js';
+import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { bytesToText } from '../../../base/text.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';

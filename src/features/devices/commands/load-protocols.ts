@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { findExportedProtocol, isModuleName } from '../api/document-protocol.js';
 import { loadDeviceProtocol, type ProtocolSource } from '../products/load-protocol.js';
 import type { DeviceProtocol } from '../api/device.js';

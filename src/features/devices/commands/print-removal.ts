@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Work } from '../../../host/commands/command.js';
 
 /** Says what `device rm` has done. A history can outlive the record of its device. */

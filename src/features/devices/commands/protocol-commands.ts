@@ -1,4 +1,4 @@
-import { optionError } from '../../../core/option-checks.js';
+import { optionError } from '../../../base/option-checks.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import { fields } from '../../../config/kinds.js';
 import { defineGroup, defineLocalCommand } from '../../../host/commands/command.js';

@@ -1,7 +1,7 @@
 import { CsvError, parse } from 'csv-parse/sync';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import { describeGiven, withoutUndefined } from '../../../core/option-checks.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import { describeGiven, withoutUndefined } from '../../../base/option-checks.js';
 import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';

@@ -1,11 +1,11 @@
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
 import type { Resolved } from '../../../config/field.js';
-import { onAbort } from '../../../core/abort-listener.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { every } from '../../../core/time/every.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { every } from '../../../base/time/every.js';
 import type { NodeWork, Work } from '../../../host/commands/command.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { ProductModel } from '../api/product.js';

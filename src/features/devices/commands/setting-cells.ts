@@ -1,7 +1,7 @@
 import { DateColumn } from '../../../config/table-dates.js';
 import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
-import { ClusterError } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
 import type { DeviceEntry } from '../api.js';
 import type { ProductModel, ValueModel } from '../api/product.js';
 import { unitToText } from '../api/unit-text.js';

@@ -1,6 +1,6 @@
 import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
 import { choice, fields, path } from '../../../config/kinds.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { defineCommand } from '../../../host/commands/command.js';
 import { flag, optional, required, toggle, uncheckedFields } from '../../../host/operations/inputs.js';
 import type { OperationRequest } from '../../../host/operations/operation-request.js';

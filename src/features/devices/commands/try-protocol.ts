@@ -1,12 +1,12 @@
-import { base64ToBytes } from '../../../core/base64.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
-import { toJson } from '../../../core/plain-json.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { base64ToBytes } from '../../../base/base64.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
+import { toJson } from '../../../base/plain-json.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { GuardedProtocol } from '../gateway/guarded-protocol.js';
 import { CheckedProduct } from '../models/checked-product.js';
 import { hexToBytes } from '../../../expression/built-in-functions.js';
-import { silentLogger } from '../../../core/logger.js';
+import { silentLogger } from '../../../base/logger.js';
 import { Framer } from '../network/framing/framer.js';
 import { readProductFiles } from '../products/product-files.js';
 import type {
@@ -18,7 +18,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { findEpochMs } from '../../../core/time/epoch.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
 import type { Checked, Product } from '../api/product.js';
 import type { Work } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';

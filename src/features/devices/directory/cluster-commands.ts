@@ -1,9 +1,9 @@
-import { findDataFault } from '../../../core/data.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
-import { PushQueue } from '../../../core/collections/push-queue.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { findDataFault } from '../../../base/data.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
+import { PushQueue } from '../../../base/collections/push-queue.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, canWait, failure, isUnreachable, gatewayErrorToOutcome } from './command-outcome.js';
 import { CommandSender } from './command-sender.js';

@@ -1,5 +1,5 @@
-import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCode } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCode } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
 
 /** The outcome of a command that failed. */

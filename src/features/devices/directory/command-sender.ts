@@ -1,7 +1,7 @@
-import { AbortListener } from '../../../core/abort-listener.js';
-import { CancelSource } from '../../../core/cancel.js';
+import { AbortListener } from '../../../base/abort-listener.js';
+import { CancelSource } from '../../../base/cancel.js';
 import { commandTopic } from '../api/device-topic.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import type { Claim } from '../machine/presence.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, failure, gatewayErrorToOutcome, isUnreachable } from './command-outcome.js';

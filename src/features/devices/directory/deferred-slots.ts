@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock, MonotonicMs } from '../../../core/clock.js';
-import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 
 /** What `DeferredSlots` asks and tells. */
 export interface DeferredUser {

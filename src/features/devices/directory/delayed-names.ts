@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 
 /** Gets a name whose time has come. It may take others along, and then returns the number of all, at most `capacity`. */
 export type OnDue = (name: string, capacity: number) => number | void;

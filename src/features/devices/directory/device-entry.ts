@@ -1,14 +1,14 @@
-import { dataDepthMax, isPlainObject } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findJsonFault } from '../../../core/json-data.js';
+import { dataDepthMax, isPlainObject } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findJsonFault } from '../../../base/json-data.js';
 import {
   checkFlag,
   checkObject,
   checkOptionNames,
   optionError,
   withoutUndefined,
-} from '../../../core/option-checks.js';
-import { utf8Length } from '../../../core/text.js';
+} from '../../../base/option-checks.js';
+import { utf8Length } from '../../../base/text.js';
 import type { DeviceEntry } from '../api.js';
 import { withRemovedNotes } from '../machine/secret-notes.js';
 import { toName } from './device-name.js';

@@ -1,11 +1,11 @@
 import { findDurationMs } from '../../../config/units.js';
-import { textToTime } from '../../../core/date-text.js';
+import { textToTime } from '../../../base/date-text.js';
 import { reportTopic } from '../api/device-topic.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { checkOptionNames, optionError } from '../../../core/option-checks.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { matchesPattern, topicToSegments } from '../../../core/topic.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { checkOptionNames, optionError } from '../../../base/option-checks.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
 import type { StreamInfo, Streams } from '../../../state/streams/api.js';
 import type { RecordedHistory } from '../api/recorded-history.js';

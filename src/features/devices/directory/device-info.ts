@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.js';
 import { findDisplayName } from '../api/display-name.js';
 import { nameToRef } from './device-name.js';

@@ -1,6 +1,6 @@
-import { mergePages, type SortedPage } from '../../../core/collections/sorted-pages.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
+import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
 import { checkTexts } from './device-entry.js';
 import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.js';

@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import type { DeviceRef } from '../api/device.js';
 import type { DeviceEntry, DeviceVerdict } from '../api.js';
 import type { ProductPolicy } from '../api/product.js';
@@ -10,8 +10,8 @@ import type { HeldDevices } from './held-devices.js';
 import { fullText } from './registrations.js';
 import { hasPlainSecret, openEntry } from './sealed-secrets.js';
 import { OverlapEnds } from './secrets/overlap-ends.js';
-import { thrownToFields } from '../../../core/handler-bugs.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { thrownToFields } from '../../../base/handler-bugs.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
 export interface Applicant {

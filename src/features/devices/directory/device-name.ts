@@ -1,10 +1,10 @@
 import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { isWellFormed, utf8Length } from '../../../core/text.js';
-import { segmentToText, topicSegment } from '../../../core/topic.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { isWellFormed, utf8Length } from '../../../base/text.js';
+import { segmentToText, topicSegment } from '../../../base/topic.js';
 import type { DeviceRef } from '../api/device.js';
 
 /** The name of a device, which is also the key of its record. The first slash ends the product, so the product is escaped. */

@@ -1,7 +1,7 @@
-import { BytePool } from '../../../core/byte-pool.js';
-import { sameBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
+import { BytePool } from '../../../base/byte-pool.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
 import { type Claim, mergeClaims } from '../machine/presence.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { plainByte } from '../../../io/codec/msgpack-forms.js';

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Secrets } from '../../../core/secrets.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Secrets } from '../../../base/secrets.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { DeviceRef } from '../api/device.js';
 import { nameToRef, refToName } from './device-name.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';

@@ -1,6 +1,6 @@
-import { after } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { endsInTime, within } from '../../../core/time/waiting.js';
+import { after } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { endsInTime, within } from '../../../base/time/waiting.js';
 import type { PortReply } from '../api.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';

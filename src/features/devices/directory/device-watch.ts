@@ -1,6 +1,6 @@
-import { AbortListener } from '../../../core/abort-listener.js';
-import { readField } from '../../../core/errors.js';
-import { topicSegment } from '../../../core/topic.js';
+import { AbortListener } from '../../../base/abort-listener.js';
+import { readField } from '../../../base/errors.js';
+import { topicSegment } from '../../../base/topic.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceState, DeviceStatus } from '../api.js';
 import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './device-info.js';

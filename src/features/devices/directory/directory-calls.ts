@@ -1,4 +1,4 @@
-import type { SortedPage } from '../../../core/collections/sorted-pages.js';
+import type { SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
 import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.js';

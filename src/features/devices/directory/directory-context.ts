@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/clock.js';
-import type { NodeId } from '../../../core/ids.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import type { Clock } from '../../../base/clock.js';
+import type { NodeId } from '../../../base/ids.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';

@@ -1,6 +1,6 @@
 import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Secrets } from '../../../core/secrets.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';

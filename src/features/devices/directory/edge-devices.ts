@@ -1,12 +1,12 @@
 import { commandTopic } from '../api/device-topic.js';
 import { viaHeader } from '../../../cluster/access/system-names.js';
 import type { Holding } from '../../../cluster/access/usage.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
-import { findOrder, orderHeader } from '../../../core/report-order.js';
+import { findOrder, orderHeader } from '../../../base/report-order.js';
 import { findGoodValues } from './good-values.js';
 import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';

@@ -1,9 +1,9 @@
-import type { Clock } from '../../../core/clock.js';
-import { PushQueue } from '../../../core/collections/push-queue.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import type { Logger } from '../../../core/logger.js';
-import { sleep } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { PushQueue } from '../../../base/collections/push-queue.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import type { Logger } from '../../../base/logger.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { Devices, DeviceStatus } from '../api.js';
 
 /** A hub asks its edge for the latest values of a device, once in each connection. */

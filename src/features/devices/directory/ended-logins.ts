@@ -1,9 +1,9 @@
 import type { Links } from '../../../cluster/link/api.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import type { Logger } from '../../../core/logger.js';
-import { every } from '../../../core/time/every.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
+import { every } from '../../../base/time/every.js';
 import type { EndedLogin, Holders } from './holders.js';
 
 /** What `EndedLogins` needs. */

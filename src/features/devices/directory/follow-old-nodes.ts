@@ -1,5 +1,5 @@
 import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { findCapturedName } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';

@@ -1,10 +1,10 @@
-import { CancelSource, type CancelToken } from '../../../core/cancel.js';
-import { after } from '../../../core/clock.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
+import { after } from '../../../base/clock.js';
 import { commandPattern, onlinePattern } from '../api/device-topic.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { PushQueue } from '../../../core/collections/push-queue.js';
-import { segmentToText, topicToSegments } from '../../../core/topic.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { PushQueue } from '../../../base/collections/push-queue.js';
+import { segmentToText, topicToSegments } from '../../../base/topic.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type {
@@ -30,7 +30,7 @@ import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { beginNote, notedHeader } from './note-command.js';
 import { isOfOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
-import { busRootOf } from '../../../core/tenant-names.js';
+import { busRootOf } from '../../../base/tenant-names.js';
 
 /** What a host asks other nodes. */
 export interface HostPeers extends VisitPeers {

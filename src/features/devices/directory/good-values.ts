@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { readField } from '../../../base/errors.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { isHeavy } from '../../../io/codec/known-bytes.js';
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { KeyLimit } from '../../../core/time/rate-limit.js';
-import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../core/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { KeyLimit } from '../../../base/time/rate-limit.js';
+import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../base/clock.js';
 import { offlineTopic, onlineTopic } from '../api/device-topic.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
-import { createOrder, type ReportOrder } from '../../../core/report-order.js';
+import { createOrder, type ReportOrder } from '../../../base/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort, KeptReport } from '../api.js';
 import { ClockLag } from './clock-lag.js';
 import { nameToRef, refToName } from './device-name.js';
@@ -16,7 +16,7 @@ import { announce, type DirectoryContext } from './directory-context.js';
 import { UpdateOutbox } from './update-outbox.js';
 import { forEachAtOnce } from './work-throttle.js';
 import { Rounds } from './rounds.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 
 /** A device that this node has. */
 export interface HeldDevice {

@@ -1,6 +1,6 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findRandom } from '../../../core/random.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findRandom } from '../../../base/random.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';

@@ -1,8 +1,8 @@
-import { toClusterName } from '../../../core/tenant-names.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { toClusterName } from '../../../base/tenant-names.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.js';
@@ -45,8 +45,8 @@ import type {
 } from '../api.js';
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
-import type { OrderedValues } from '../../../core/report-order.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import type { OrderedValues } from '../../../base/report-order.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';

@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, toOwnText } from '../../../core/tenant-names.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toOwnText } from '../../../base/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';

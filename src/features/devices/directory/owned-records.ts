@@ -8,7 +8,7 @@ import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './work-throttle.js';
 import { SortedNames } from './lists/sorted-names.js';
 import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
-import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { findOwnRow } from '../tenant-calls.js';
 
 /** A record before and after a change. */

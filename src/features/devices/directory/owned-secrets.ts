@@ -1,4 +1,4 @@
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';

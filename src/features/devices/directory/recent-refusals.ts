@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DeviceInfo } from '../api.js';
 import type { LogLine } from './activity.js';
 

@@ -1,7 +1,7 @@
-import { bytesToBase64 } from '../../../core/base64.js';
-import type { Secrets } from '../../../core/secrets.js';
-import { findTenant, toLoginName } from '../../../core/tenant-names.js';
-import { textToBytes } from '../../../core/text.js';
+import { bytesToBase64 } from '../../../base/base64.js';
+import type { Secrets } from '../../../base/secrets.js';
+import { findTenant, toLoginName } from '../../../base/tenant-names.js';
+import { textToBytes } from '../../../base/text.js';
 import { listOld } from '../machine/secret-notes.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';

@@ -1,4 +1,4 @@
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
 import { forgetMs } from '../../../cluster/access/left-devices.js';
 import { type Claim, loseNode } from '../machine/presence.js';
 import { addLine } from './activity.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { countRegistered, type ListSources } from './device-lists.js';
 import type { OwnerCalls, Owners } from './directory-calls.js';
 import { markEntry } from './sealed-secrets.js';

@@ -1,5 +1,5 @@
-import { Alarm } from '../../../core/time/alarm.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import { Alarm } from '../../../base/time/alarm.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 
 const pauseMsMax = 300_000;

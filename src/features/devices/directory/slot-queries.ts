@@ -1,4 +1,4 @@
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';

@@ -1,13 +1,13 @@
-import { hashText } from '../../../core/hash.js';
-import { SplitMap } from '../../../core/collections/split-map.js';
-import { isData } from '../../../core/data.js';
-import { readField } from '../../../core/errors.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { sleep, waitFor } from '../../../core/time/waiting.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { hashText } from '../../../base/hash.js';
+import { SplitMap } from '../../../base/collections/split-map.js';
+import { isData } from '../../../base/data.js';
+import { readField } from '../../../base/errors.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { sleep, waitFor } from '../../../base/time/waiting.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { KeptReport } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
+import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,

@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../../core/clock.js';
+import { after, type Clock } from '../../../base/clock.js';
 
 /** Devices that one turn of the event loop works on. */
 export const devicesPerTurn = 32;

@@ -1,7 +1,7 @@
 import { encode, type Token, Tokenizer, Type } from 'cborg';
-import { bytesToBase64 } from '../../../core/base64.js';
-import { isBytes } from '../../../core/data.js';
-import { errorText } from '../../../core/errors.js';
+import { bytesToBase64 } from '../../../base/base64.js';
+import { isBytes } from '../../../base/data.js';
+import { errorText } from '../../../base/errors.js';
 
 /** As for JSON. */
 const depthMax = 32;

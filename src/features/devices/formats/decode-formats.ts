@@ -1,4 +1,4 @@
-import { textToBytes } from '../../../core/text.js';
+import { textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, TransportMessage } from '../api/device.js';
 import { findJsonBody, payloadFault } from '../protocols/payloads.js';
 import { readCbor } from './cbor.js';

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DeviceClient, DeviceMessage, DeviceOrigin, DeviceRef, DeviceSession } from '../api/device.js';
 import { refToName } from '../directory/device-name.js';
 import type { Visit } from '../directory/device-visits.js';

@@ -1,6 +1,6 @@
 import { Principal } from '../../../cluster/access/principal.js';
 import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { DeviceClient, DeviceRef } from '../api/device.js';
 import { findName, nameToRef } from '../directory/device-name.js';
 import { orderKeyOf } from './online-devices.js';

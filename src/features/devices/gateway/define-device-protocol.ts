@@ -1,7 +1,7 @@
-import { isBytes } from '../../../core/data.js';
-import { readField } from '../../../core/errors.js';
-import { checkFlag, checkFunction, checkOptionNames } from '../../../core/option-checks.js';
-import { bytesToText } from '../../../core/text.js';
+import { isBytes } from '../../../base/data.js';
+import { readField } from '../../../base/errors.js';
+import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option-checks.js';
+import { bytesToText } from '../../../base/text.js';
 import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.js';
 import type {
   DecodedItem,

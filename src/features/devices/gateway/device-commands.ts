@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { cloneData, findDataFault } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
-import type { Random } from '../../../core/random.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { cloneData, findDataFault } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import type { Random } from '../../../base/random.js';
 import type { PortReply } from '../api.js';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
 

@@ -1,11 +1,11 @@
-import { addressToText } from '../../../core/address.js';
-import { assert } from '../../../core/assert.js';
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import type { LogFields, Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import { addressToText } from '../../../base/address.js';
+import { assert } from '../../../base/assert.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import type { LogFields, Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DurablePublisher } from '../../../state/sinks/api.js';
 import type {
@@ -21,8 +21,8 @@ import type {
 } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
 import type { DeviceLogEntry, PortReply } from '../api.js';
-import type { Startable } from '../../../core/life-cycle.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import type { Startable } from '../../../base/life-cycle.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import { type CommandRequest, DeviceCommands } from './device-commands.js';
 import { DeviceServers } from './device-servers.js';
 import type { GatewayHost, Relay } from '../directory/gateway-host.js';

@@ -1,6 +1,6 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { cloneData, findDataFault } from '../../../core/data.js';
-import { errorText } from '../../../core/errors.js';
+import { cloneData, findDataFault } from '../../../base/data.js';
+import { errorText } from '../../../base/errors.js';
 import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 import type {
   Decoded,

@@ -1,6 +1,6 @@
 import { eventTopic, reportTopic } from '../api/device-topic.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
@@ -13,24 +13,24 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import type { KeptReport } from '../api.js';
-import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
+import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../base/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
-import { findEpochMs } from '../../../core/time/epoch.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
 import { type ArrivalDeps, ArrivalTimes } from './arrival-times.js';
 import { toOldestFirst } from './reading-lists.js';
 import { findReportId } from './report-ids.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
-import { cloneData, dataDepthMax, isData, findDataFault, isBytes } from '../../../core/data.js';
-import { headersBytesMax, headersMax } from '../../../core/limits.js';
-import { utf8Length } from '../../../core/text.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { cloneData, dataDepthMax, isData, findDataFault, isBytes } from '../../../base/data.js';
+import { headersBytesMax, headersMax } from '../../../base/limits.js';
+import { utf8Length } from '../../../base/text.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 import { LocalTimes } from './local-times.js';
-import type { Offsets } from '../../../core/time/zone-offsets.js';
+import type { Offsets } from '../../../base/time/zone-offsets.js';
 
 /** A device, and a client that sends for it. */
 type Sender = Pick<DeviceSession, 'device' | 'client'>;

@@ -1,5 +1,5 @@
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { toOwnText } from '../../../core/tenant-names.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { toOwnText } from '../../../base/tenant-names.js';
 import type {
   DeviceClient,
   DeviceRef,

@@ -1,6 +1,6 @@
-import { isBytes } from '../../../core/data.js';
-import { isPlainObject } from '../../../core/data.js';
-import { textToBytes } from '../../../core/text.js';
+import { isBytes } from '../../../base/data.js';
+import { isPlainObject } from '../../../base/data.js';
+import { textToBytes } from '../../../base/text.js';
 import type { FrameMessage } from '../api/device-definition.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
 

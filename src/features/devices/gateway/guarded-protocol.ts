@@ -1,7 +1,7 @@
-import { isBytes } from '../../../core/data.js';
-import { errorText, readField } from '../../../core/errors.js';
-import { logHandlerBug, thrownToStack } from '../../../core/handler-bugs.js';
-import type { LogFields, Logger } from '../../../core/logger.js';
+import { isBytes } from '../../../base/data.js';
+import { errorText, readField } from '../../../base/errors.js';
+import { logHandlerBug, thrownToStack } from '../../../base/handler-bugs.js';
+import type { LogFields, Logger } from '../../../base/logger.js';
 import type {
   DeviceClient,
   DeviceCommand,
@@ -13,7 +13,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { TenantProtocol } from './tenant-protocol.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 
 /**
  * Protects the gateway from a program's protocol, whose input comes from devices. An exception, or a result that `DeviceProtocol` does not allow,

@@ -1,5 +1,5 @@
 import type { Revocations } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js';
 import type { ClientCharges } from './client-charges.js';
 import type { DeviceCommands } from './device-commands.js';

@@ -1,9 +1,9 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.js';
-import { isDate } from '../../../core/data.js';
-import { findJsonFault } from '../../../core/json-data.js';
-import { parseJson } from '../../../core/parse-json.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { isDate } from '../../../base/data.js';
+import { findJsonFault } from '../../../base/json-data.js';
+import { parseJson } from '../../../base/parse-json.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { isAnswerFilter } from '../api/answer-filter.js';
 import type {
   DecodedItem,
@@ -15,7 +15,7 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
-import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
+import { isJsonTooDense, tooDenseText } from '../../../base/json-size.js';
 import { decodeQuestion, questionNames } from './json-questions.js';
 
 /**

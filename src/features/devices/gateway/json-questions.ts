@@ -1,6 +1,6 @@
 import { deviceTopics } from '../../../cluster/access/device-topics.js';
 import { isRecord } from '../../../config/faults.js';
-import { textToBytes } from '../../../core/text.js';
+import { textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
 import type { ServiceQuestion } from '../api/service-questions.js';
 

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { findTimesInZone, type Offsets, toTimeInZone } from '../../../core/time/zone-offsets.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { findTimesInZone, type Offsets, toTimeInZone } from '../../../base/time/zone-offsets.js';
 
 /** The last reading of a device, and its distance from the one before. */
 interface LastReading {

@@ -1,5 +1,5 @@
-import { hashText } from '../../../core/hash.js';
-import { SplitMap } from '../../../core/collections/split-map.js';
+import { hashText } from '../../../base/hash.js';
+import { SplitMap } from '../../../base/collections/split-map.js';
 import type { SenderPace, TopicMemo } from '../../../state/sinks/api.js';
 import { reportTopic } from '../api/device-topic.js';
 import type {

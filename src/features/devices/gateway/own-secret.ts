@@ -1,5 +1,5 @@
-import { hasFields } from '../../../core/value-paths.js';
-import { dataDepthMax } from '../../../core/data.js';
+import { hasFields } from '../../../base/value-paths.js';
+import { dataDepthMax } from '../../../base/data.js';
 
 type Shows = (text: string) => boolean;
 

@@ -1,6 +1,6 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { within } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
 
 /** What the questions of all devices of a node may use together. */
 export const questionLimits = {

@@ -1,5 +1,5 @@
-import { skewMsMax } from '../../../core/report-order.js';
-import { findEpochMs } from '../../../core/time/epoch.js';
+import { skewMsMax } from '../../../base/report-order.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
 import type { DecodedItem } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
 

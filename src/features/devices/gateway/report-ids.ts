@@ -1,4 +1,4 @@
-import { isData } from '../../../core/data.js';
+import { isData } from '../../../base/data.js';
 import type { DeviceMessage, TransportMessage } from '../api/device.js';
 
 /** How often each text has come in a message. */

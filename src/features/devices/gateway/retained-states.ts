@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.js';
 import { orderKeyOf } from './online-devices.js';
 

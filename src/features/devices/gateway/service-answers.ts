@@ -1,6 +1,6 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import type { DeviceServices, FilePart } from '../api/device-services.js';
 import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.js';
 import type { ServiceQuestion } from '../api/service-questions.js';

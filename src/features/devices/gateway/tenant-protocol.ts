@@ -1,4 +1,4 @@
-import { findTenant, readLoginName, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import { findTenant, readLoginName, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import type {
   Decoded,
   DecodedItem,

@@ -1,5 +1,5 @@
-import { after } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
+import { after } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
 import type { RegistryLock } from '../../../state/registry/api.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';

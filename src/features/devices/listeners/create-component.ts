@@ -1,6 +1,6 @@
 import { read } from '../../../config/read.js';
-import { must } from '../../../core/assert.js';
-import { textToBytes } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { textToBytes } from '../../../base/text.js';
 import { GuardedProtocol } from '../gateway/guarded-protocol.js';
 import { type Accept, admitAll, type ComponentContext } from '../network/clients/component-context.js';
 import { type Converse, Redialer } from '../network/clients/redialer.js';

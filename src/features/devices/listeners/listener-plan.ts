@@ -1,10 +1,10 @@
-import { type Address, findAddress, isLoopbackHost } from '../../../core/address.js';
-import { ClusterError } from '../../../core/errors.js';
+import { type Address, findAddress, isLoopbackHost } from '../../../base/address.js';
+import { ClusterError } from '../../../base/errors.js';
 import { findDeviceByName } from '../gateway/frame-items.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
 import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.js';
-import { checkObject, optionError } from '../../../core/option-checks.js';
+import { checkObject, optionError } from '../../../base/option-checks.js';
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';

@@ -1,6 +1,6 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import type { ResourceDocument, RunningResource } from '../../../host/resource-kind.js';
 import { isSupervised } from '../../../io/transport/socket-listening.js';
 import type { HostNode } from '../../../host/host-node.js';

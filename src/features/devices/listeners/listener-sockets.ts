@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import type { Connections } from '../../../io/transport/connections.js';
 import { type Layer, LayeredListener } from '../../../io/transport/layered-listener.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
@@ -8,7 +8,7 @@ import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../../io/tls/certificates.js';
 import { clientCertificates, toConnectTls } from '../../../io/tls/tls-options.js';
 import { TlsConnections } from '../../../io/transport/tls-connections.js';
-import { findRemoteIp, isInRange } from '../../../core/ip-range.js';
+import { findRemoteIp, isInRange } from '../../../base/ip-range.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 import { createProxyLayer } from '../../../io/transport/proxy-layer.js';
 

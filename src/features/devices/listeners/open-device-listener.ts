@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { LimitedLog } from '../../../core/limited-log.js';
+import { LimitedLog } from '../../../base/limited-log.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
 import { copiesOptionOf } from '../../../host/copies.js';
 import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
@@ -16,7 +16,7 @@ import { limitGuesses } from '../api/limit-guesses.js';
 import { openDeviceLogin } from '../api/provisioning.js';
 import { refuseRevoked } from '../api/refuse-revoked.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
-import { thrownToFields } from '../../../core/handler-bugs.js';
+import { thrownToFields } from '../../../base/handler-bugs.js';
 
 /** A listener on one socket. */
 export interface OpenDeviceListener {

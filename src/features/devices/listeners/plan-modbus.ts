@@ -1,8 +1,8 @@
 import { read } from '../../../config/read.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger, optionError } from '../../../core/option-checks.js';
-import { textToBytes } from '../../../core/text.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger, optionError } from '../../../base/option-checks.js';
+import { textToBytes } from '../../../base/text.js';
 import { hexToBytes } from '../../../expression/built-in-functions.js';
 import type { DeviceProtocol } from '../api/device.js';
 import { findDeviceByName } from '../gateway/frame-items.js';

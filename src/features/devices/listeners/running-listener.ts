@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import type { GatewayStats } from '../gateway/gateway-counters.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceListenerOptions } from './options.js';

@@ -1,6 +1,6 @@
 import { findNumber } from '../../../config/read-leaf.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
 import { readEach, readListed, readRange } from './own-model.js';

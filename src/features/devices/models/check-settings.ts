@@ -1,7 +1,7 @@
-import { dataDepthMax } from '../../../core/data.js';
-import { ClusterError } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { parseExactJson } from '../../../core/parse-json.js';
+import { dataDepthMax } from '../../../base/data.js';
+import { ClusterError } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { parseExactJson } from '../../../base/parse-json.js';
 import type { ProductModel, ValueModel } from '../api/product.js';
 import { findOwn } from './document-field.js';
 import { listNames, ValueCheck } from './value-check.js';

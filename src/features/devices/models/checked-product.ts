@@ -1,6 +1,6 @@
 import { isRecord } from '../../../config/faults.js';
-import type { Logger } from '../../../core/logger.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import type { Logger } from '../../../base/logger.js';
+import { describeGiven } from '../../../base/option-checks.js';
 import type { Counter, Metrics } from '../../../io/metrics/api.js';
 import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.js';
 import { findProvisioning } from '../provisioning/read-provisioning.js';

@@ -12,8 +12,8 @@ import type {
 import { boolean, choice, number, text } from '../../../config/kinds.js';
 import { readValue } from '../../../config/read.js';
 import { findSpelling } from '../../../config/similar-names.js';
-import { ClusterError } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
 
 const kinds = { text: text(), number: number(), flag: boolean() };
 

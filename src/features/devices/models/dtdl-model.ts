@@ -1,6 +1,6 @@
 import { isRecord } from '../../../config/faults.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
 import { readEach, readListed } from './own-model.js';

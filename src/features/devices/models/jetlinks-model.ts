@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../../core/option-checks.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
 import { readListed, readRange } from './own-model.js';

@@ -1,7 +1,7 @@
 import { isRecord } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.js';
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
 import type { DocumentField } from './document-field.js';

@@ -1,8 +1,8 @@
 import { findNumber } from '../../../config/read-leaf.js';
-import { isDate } from '../../../core/data.js';
-import { readField } from '../../../core/errors.js';
-import { findEpochMs, findIsoTimeMs } from '../../../core/time/epoch.js';
-import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../core/time/zone-offsets.js';
+import { isDate } from '../../../base/data.js';
+import { readField } from '../../../base/errors.js';
+import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
+import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import type { Product, ProductPolicy } from '../api/product.js';
 
 /** What devices usually call the field with their time. */

@@ -1,8 +1,8 @@
 import type { Variables } from '../../../config/field.js';
-import { errorText } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { parseJsonInSlices } from '../../../core/sliced-json.js';
-import { joinSteps, type Sliced } from '../../../core/time/slices.js';
+import { errorText } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { parseJsonInSlices } from '../../../base/sliced-json.js';
+import { joinSteps, type Sliced } from '../../../base/time/slices.js';
 import type { ProductModel, ThingModel } from '../api/product.js';
 import { productFields } from '../products/product-fields.js';
 import { readProvisioning } from '../provisioning/read-provisioning.js';

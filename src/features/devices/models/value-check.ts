@@ -1,8 +1,8 @@
 import { isRecord } from '../../../config/faults.js';
 import { findNumber } from '../../../config/read-leaf.js';
-import { isDate } from '../../../core/data.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { findEpochMs } from '../../../core/time/epoch.js';
+import { isDate } from '../../../base/data.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
 import type { ValueModel } from '../api/product.js';
 import { findOwn } from './document-field.js';
 

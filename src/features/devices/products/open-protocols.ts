@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
+import { readField } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { ProfileProtocol } from '../profiles/profile-protocol.js';
 import { readProfile } from '../profiles/read-profile.js';

@@ -15,7 +15,7 @@ import {
   number,
   text,
 } from '../../../config/kinds.js';
-import { zoneToOffsets } from '../../../core/time/zone-offsets.js';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import { provisioningFields } from '../provisioning/provisioning-fields.js';
 
 /** The types of values. */

@@ -1,8 +1,8 @@
 import { findDoubts } from '../../../config/doubtful-texts.js';
 import { findYamlHabit } from '../../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { finishNow, type Sliced } from '../../../core/time/slices.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import { finishNow, type Sliced } from '../../../base/time/slices.js';
 import type { ResourceFault, ResourceSource } from '../../../state/resources/api.js';
 import { contentOf } from '../../../state/resources/api/open-document.js';
 import { findOwn } from '../models/document-field.js';

@@ -1,7 +1,7 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
 import { isRecord } from '../../../config/faults.js';
-import { isBytes, isDate, isPlainObject } from '../../../core/data.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { isBytes, isDate, isPlainObject } from '../../../base/data.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import { firstLine } from '../../../expression/environment.js';
 import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.js';
 import type { DocumentField } from '../models/document-field.js';

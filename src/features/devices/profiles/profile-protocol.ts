@@ -1,10 +1,10 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/faults.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError, withoutCode } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { toJson } from '../../../core/plain-json.js';
-import { bytesToText } from '../../../core/text.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError, withoutCode } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { toJson } from '../../../base/plain-json.js';
+import { bytesToText } from '../../../base/text.js';
 import { filtersOverlap, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
@@ -26,7 +26,7 @@ import { findJson, isName, nameLengthMax, payloadFault, valueToPayload, withFaul
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
 import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
-import { toClusterName } from '../../../core/tenant-names.js';
+import { toClusterName } from '../../../base/tenant-names.js';
 
 /** Runs a profile. The first entry whose topic and condition fit reads a message, or writes a command. */
 export class ProfileProtocol implements DeviceProtocol {

@@ -1,6 +1,6 @@
 import { isOpenLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.js';
-import { ClusterError } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
 import type { DocumentField } from '../models/document-field.js';
 
 /** An MQTT topic with names: `{device}` stands for one level, `{device...}` for one or more. */

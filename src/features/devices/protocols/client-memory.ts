@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DeviceClient } from '../api/device.js';
 
 const entriesMax = 200_000;

@@ -1,7 +1,7 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/faults.js';
 import { findNumber } from '../../../config/read-leaf.js';
-import { textToBytes } from '../../../core/text.js';
+import { textToBytes } from '../../../base/text.js';
 import type {
   Decoded,
   DecodedItem,

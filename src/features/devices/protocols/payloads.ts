@@ -1,9 +1,9 @@
-import { isBytes, isDate } from '../../../core/data.js';
-import { findJsonFault } from '../../../core/json-data.js';
-import { parseJson } from '../../../core/parse-json.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { isBytes, isDate } from '../../../base/data.js';
+import { findJsonFault } from '../../../base/json-data.js';
+import { parseJson } from '../../../base/parse-json.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceFault } from '../api/device.js';
-import { isJsonTooDense } from '../../../core/json-size.js';
+import { isJsonTooDense } from '../../../base/json-size.js';
 
 /** Longest product, device or event name. Bus topics are limited in length. */
 export const nameLengthMax = 128;

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
-import { timeToText } from '../../../core/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { timeToText } from '../../../base/date-text.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { ResourceInfo } from '../../../state/resources/api.js';

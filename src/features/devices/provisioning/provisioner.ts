@@ -1,12 +1,12 @@
 import type { LoginTry } from '../../../cluster/access/guess-limit.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import { throwRefusal } from '../../../cluster/access/usage.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { remoteToHost } from '../../../core/ip-range.js';
-import { findTenant } from '../../../core/tenant-names.js';
-import { textToBytes } from '../../../core/text.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { remoteToHost } from '../../../base/ip-range.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { textToBytes } from '../../../base/text.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { auditOf } from '../../../host/node-audit.js';

@@ -1,6 +1,6 @@
 import type { Variables } from '../../../config/field.js';
-import { toOwnName } from '../../../core/tenant-names.js';
-import { findIsoTimeMs } from '../../../core/time/epoch.js';
+import { toOwnName } from '../../../base/tenant-names.js';
+import { findIsoTimeMs } from '../../../base/time/epoch.js';
 import type { ProductModel, Provisioning } from '../api/product.js';
 import type { DocumentField } from '../models/document-field.js';
 import { provisioningFields } from './provisioning-fields.js';

@@ -1,6 +1,6 @@
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import { toName } from '../directory/device-name.js';

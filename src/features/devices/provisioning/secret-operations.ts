@@ -1,6 +1,6 @@
 import { call } from '../../../cluster/rpc/contract.js';
 import { fields } from '../../../config/kinds.js';
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 import { required } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { readName, unchanged } from '../../../host/operations/tenant-call.js';

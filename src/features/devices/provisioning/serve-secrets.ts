@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { deviceRevocationsOf } from '../api/directory.js';
 import { matches } from '../directory/device-info.js';

@@ -1,7 +1,7 @@
-import { hashText } from '../../../core/hash.js';
-import { SmallMap } from '../../../core/collections/small-map.js';
-import { SplitMap } from '../../../core/collections/split-map.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { hashText } from '../../../base/hash.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
+import { SplitMap } from '../../../base/collections/split-map.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
 
 /** Limits of a session table. */

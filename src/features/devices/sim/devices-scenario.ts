@@ -1,5 +1,5 @@
-import { errorText, readField } from '../../../core/errors.js';
-import { pickRandom, type Random } from '../../../core/random.js';
+import { errorText, readField } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { DeviceStatus } from '../api.js';

@@ -1,7 +1,7 @@
-import { must } from '../../../core/assert.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { DeviceGateway } from '../gateway/device-gateway.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { answersOf } from '../gateway/node-answers.js';

@@ -1,7 +1,7 @@
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { errorText, withoutCode } from '../../../core/errors.js';
-import { Alarm } from '../../../core/time/alarm.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
+import { Alarm } from '../../../base/time/alarm.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import { DeviceLink, type LinkLogin, type LinkOwner } from './device-link.js';
 import type { Dialer, DialQueue } from './dial-queue.js';

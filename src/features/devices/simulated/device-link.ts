@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { textToBytes } from '../../../core/text.js';
+import type { Clock } from '../../../base/clock.js';
+import { textToBytes } from '../../../base/text.js';
 import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
 import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
 import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.js';

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { Alarm } from '../../../core/time/alarm.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
+import type { Clock } from '../../../base/clock.js';
+import { Alarm } from '../../../base/time/alarm.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
 
 /** Something that waits for its turn to connect. */
 export interface Dialer {

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { every } from '../../../core/time/every.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { every } from '../../../base/time/every.js';
 import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { ConnectTls } from '../../../io/tls/tls-options.js';
 

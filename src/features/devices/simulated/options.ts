@@ -13,7 +13,7 @@ import {
   size,
   text,
 } from '../../../config/kinds.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { flag } from '../../../host/operations/inputs.js';
 import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { ProductModel } from '../api/product.js';

@@ -1,8 +1,8 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import { Pending } from '../../../core/pending.js';
-import { SeededRandom, shuffle } from '../../../core/random.js';
-import { type Listen, waitUntil } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import { Pending } from '../../../base/pending.js';
+import { SeededRandom, shuffle } from '../../../base/random.js';
+import { type Listen, waitUntil } from '../../../base/time/waiting.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';
 import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.js';
 import type { DeviceSimulation, SimulatedDevice, SimulationStats } from './device-simulation.js';

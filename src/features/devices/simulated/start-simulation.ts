@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { read } from '../../../config/read.js';
-import { findAddress } from '../../../core/address.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
+import { findAddress } from '../../../base/address.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import { readCertificates } from '../../../io/tls/certificates.js';
 import { type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import type { DeviceFilter, DeviceState, WantedState } from '../api.js';
 import { nameToRef } from '../directory/device-name.js';

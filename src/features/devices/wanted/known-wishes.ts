@@ -1,8 +1,8 @@
 import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
-import { sameBytes } from '../../../core/bytes.js';
-import { hashText } from '../../../core/hash.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { hashText } from '../../../base/hash.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import type { Product } from '../api/product.js';
 import { fitsLimits, sizeOfValue } from '../directory/activity.js';

@@ -1,7 +1,7 @@
 import { throwRefusal } from '../../../cluster/access/usage.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { WantedValues, WantOptions } from '../api.js';

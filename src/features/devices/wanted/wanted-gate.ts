@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
 

@@ -1,9 +1,9 @@
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { choice, duration, fields, number } from '../../../config/kinds.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 import { defineCommand } from '../../../host/commands/command.js';
 import { flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';

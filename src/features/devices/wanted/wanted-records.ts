@@ -1,6 +1,6 @@
-import { Alarm } from '../../../core/time/alarm.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, toOwnText } from '../../../core/tenant-names.js';
+import { Alarm } from '../../../base/time/alarm.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toOwnText } from '../../../base/tenant-names.js';
 import type { DeviceWanted } from '../api.js';
 import type { DeviceRecord } from '../directory/device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';

@@ -1,4 +1,4 @@
-import { findTenant, toOwnText } from '../../../core/tenant-names.js';
+import { findTenant, toOwnText } from '../../../base/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { canWait, failure } from '../directory/command-outcome.js';
 import { CommandSender } from '../directory/command-sender.js';

@@ -1,9 +1,9 @@
 import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findJsonFault } from '../../../core/json-data.js';
-import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../core/option-checks.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findJsonFault } from '../../../base/json-data.js';
+import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { WantOptions } from '../api.js';
 import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';

@@ -1,8 +1,8 @@
-import { sameBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { hashBytes, hashText } from '../../../core/hash.js';
-import { findTenant } from '../../../core/tenant-names.js';
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashBytes, hashText } from '../../../base/hash.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.js';
 import type { DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HubAccess } from '../api/hub-files.js';
 import type { HubPort } from '../hub-port.js';
 

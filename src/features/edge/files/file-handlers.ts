@@ -1,7 +1,7 @@
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { type FilesForEdges, filesForEdges } from '../api/hub-files.js';
 import type { EdgeMethods } from '../edge-contract.js';

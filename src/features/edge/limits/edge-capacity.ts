@@ -1,4 +1,4 @@
-import { createSerializer } from '../../../core/time/serializer.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 
 /** Estimated bytes of memory that the parts of all channels of one edge may take while they wait for the disk. */
 const heldBytesMax = 32 * 1024 * 1024;

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { StoppageParts } from '../stoppage.js';
 
 /** The heap that a position takes without its name. That of a follower is a consumer. */

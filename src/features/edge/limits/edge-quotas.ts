@@ -1,7 +1,7 @@
 import type { HeldItems } from '../../../cluster/access/held-items.js';
 import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
-import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { findDecodedSize } from '../../../io/codec/sliced-reader.js';
 

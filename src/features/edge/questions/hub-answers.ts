@@ -1,4 +1,4 @@
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { refToName } from '../../devices/api/device-names.js';
 import type { AddAnswers } from '../../devices/api/device-services.js';

@@ -1,6 +1,6 @@
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { type DeviceServices, deviceServices } from '../../devices/api/device-services.js';
 import type { DeviceRef } from '../../devices/api/device.js';

@@ -1,5 +1,5 @@
 import type { ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import type { FirmwareOrder } from '../../devices/api/device-services.js';

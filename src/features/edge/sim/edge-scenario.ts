@@ -1,4 +1,4 @@
-import { pickRandom } from '../../../core/random.js';
+import { pickRandom } from '../../../base/random.js';
 import { soundDisk } from '../../../io/storage/sim/sim-disk.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.js';

@@ -1,6 +1,6 @@
 import { createHash, type Hash } from 'node:crypto';
-import { unlessAborted } from '../../../core/abort-listener.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { unlessAborted } from '../../../base/abort-listener.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import type { FilesCaller } from '../files-caller.js';

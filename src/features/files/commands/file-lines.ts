@@ -1,4 +1,4 @@
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 import type { FileInfo, SignedFile } from '../api.js';
 
 /** A file in a list. */

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { optionError, withoutUndefined } from '../../../core/option-checks.js';
+import { optionError, withoutUndefined } from '../../../base/option-checks.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import { upload } from '../upload.js';
 import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';

@@ -1,8 +1,8 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
-import { FaultLog } from '../../../core/fault-log.js';
-import { TurnBudget } from '../../../core/time/turn-budget.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
+import { FaultLog } from '../../../base/fault-log.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import { canPass, repeatWhileAway } from '../files-caller.js';
 import { chooseRange } from '../machine/byte-range.js';

@@ -1,8 +1,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { addressToText, findAddress } from '../../../core/address.js';
-import { must } from '../../../core/assert.js';
-import { remoteToSource } from '../../../core/ip-range.js';
+import { addressToText, findAddress } from '../../../base/address.js';
+import { must } from '../../../base/assert.js';
+import { remoteToSource } from '../../../base/ip-range.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../../io/tls/certificates.js';

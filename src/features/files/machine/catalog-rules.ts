@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 
 /** What takes space: a file, an upload, or a content that is still to be deleted. */
 export interface Occupant {

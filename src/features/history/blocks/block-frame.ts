@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { hashBytes } from '../../../core/hash.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashBytes } from '../../../base/hash.js';
 
 /** What a block holds. The number is its second byte. */
 export const blockKinds = { readings: 1, hours: 2, entries: 3 } as const;

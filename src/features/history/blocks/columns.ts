@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import type { HistoryPoint, HistoryValue } from '../api/history-data.js';
 import { countBefore } from '../machine/periods.js';
 

@@ -1,4 +1,4 @@
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { countBefore, findPeriod, hourMs } from '../machine/periods.js';
 import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.js';

@@ -1,4 +1,4 @@
-import { errorText } from '../../../core/errors.js';
+import { errorText } from '../../../base/errors.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import type { HistoryEntry, HistoryEntryKind } from '../api/history-data.js';
 import { beginBlock, checkEnd, endBlock, openBlock, refuseBlock } from './block-frame.js';

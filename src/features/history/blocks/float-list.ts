@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 
 const float = new DataView(new ArrayBuffer(8));
 const before = new Uint8Array(8);

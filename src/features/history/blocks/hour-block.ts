@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
 import { hourMs } from '../machine/periods.js';
 import {

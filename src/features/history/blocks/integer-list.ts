@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 
 /** The largest size of an integer in a list. Differences of its differences are still exact, also in zigzag form. */
 export const integerMax: number = 2 ** 49;

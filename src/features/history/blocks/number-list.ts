@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { readFloats, writeFloats } from './float-list.js';
 import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 

@@ -1,4 +1,4 @@
-import type { ByteReader } from '../../../core/bytes.js';
+import type { ByteReader } from '../../../base/bytes.js';
 import { countBefore } from '../machine/periods.js';
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, refuseBlock, takePart } from './block-frame.js';
 import { type Column, isSelected, listTimes, mergeColumns } from './columns.js';

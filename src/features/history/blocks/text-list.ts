@@ -1,5 +1,5 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { isWellFormed } from '../../../core/text.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { isWellFormed } from '../../../base/text.js';
 import { readNumbers, writeNumbers } from './number-list.js';
 
 /** Writes any text exactly. UTF-8 would change half of a surrogate pair, so such a text is a zero and four hex digits for each unit. */

@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { HistoryValue } from '../api/history-data.js';
 import { integerMax } from './integer-list.js';
 import { readNumbers, writeNumbers } from './number-list.js';

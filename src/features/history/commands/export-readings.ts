@@ -1,7 +1,7 @@
 import { open, rename, rm } from 'node:fs/promises';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { optionError } from '../../../core/option-checks.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { optionError } from '../../../base/option-checks.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { HistoryPage, HistoryPoint } from '../api.js';
 import { WideTable } from '../files/wide-table.js';

@@ -1,8 +1,8 @@
 import { open } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { Spellings } from '../../../config/spellings.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
 import type { GuestWork, Work } from '../../../host/commands/command.js';
 import { listProducts } from '../../devices/api/list-products.js';
 import type { ProductModel } from '../../devices/api/product.js';

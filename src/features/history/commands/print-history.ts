@@ -1,7 +1,7 @@
 import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../core/date-text.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { toJson } from '../../../core/plain-json.js';
+import { timeToText } from '../../../base/date-text.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { Work } from '../../../host/commands/command.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type {

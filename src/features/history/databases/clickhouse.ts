@@ -1,8 +1,8 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { textToBytes } from '../../../core/text.js';
-import { sleep } from '../../../core/time/waiting.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { textToBytes } from '../../../base/text.js';
+import { sleep } from '../../../base/time/waiting.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { clickHouseToken, type Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry } from '../api.js';
 import type { DeviceRange } from '../history-store.js';

@@ -1,5 +1,5 @@
-import { every } from '../../../core/time/every.js';
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { every } from '../../../base/time/every.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';
 import { type Item, Outcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
 import type { Taken } from '../intake/history-intake.js';

@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError } from '../../../core/errors.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
 import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.js';
 import { checkAnswerCost } from '../machine/query-cost.js';

@@ -1,7 +1,7 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import { listNames } from '../../../host/concerns.js';
 import type { BridgeInfo } from '../../bridges/api.js';
 import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.js';

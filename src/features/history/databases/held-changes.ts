@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { readField } from '../../../base/errors.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { EventStream, StreamDefinition, StreamGap, StreamInfo } from '../../../state/streams/api.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import type { Taken } from '../intake/history-intake.js';

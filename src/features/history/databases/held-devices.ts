@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { every } from '../../../core/time/every.js';
-import { within } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { every } from '../../../base/time/every.js';
+import { within } from '../../../base/time/waiting.js';
 import type { StreamGap } from '../../../state/streams/api.js';
 import type { BridgeContext } from '../../bridges/api/bridge.js';
 import type { Taken } from '../intake/history-intake.js';

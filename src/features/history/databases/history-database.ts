@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import type { BridgeServer } from '../../bridges/api/bridge.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';

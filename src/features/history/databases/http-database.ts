@@ -1,6 +1,6 @@
-import { bytesToBase64 } from '../../../core/base64.js';
-import { textToBytes } from '../../../core/text.js';
-import { within } from '../../../core/time/waiting.js';
+import { bytesToBase64 } from '../../../base/base64.js';
+import { textToBytes } from '../../../base/text.js';
+import { within } from '../../../base/time/waiting.js';
 import { type HttpAnswer, HttpClient } from '../../../io/http-client/http-client.js';
 import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.js';
 import type { DatabasePlace } from './history-database.js';

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry } from '../api.js';
 import type { DeviceRange } from '../history-store.js';

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { EndState, EndStateOwner } from '../../bridges/api/feature-bridge.js';
 import { removeTopic } from './queue-messages.js';
 

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/clock.js';
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { hasFields } from '../../../core/value-paths.js';
+import type { Clock } from '../../../base/clock.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { DatabasePool } from '../../../io/sql/database-pool.js';
 import { databasePorts, loadPostgresqlDriver } from '../../../io/sql/sql-drivers.js';
 import { type Refusal, serverToLogin, timescaleSql, toHypertableSql } from '../../bridges/api/feature-bridge.js';

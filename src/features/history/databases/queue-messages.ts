@@ -1,7 +1,7 @@
 /** What a store puts into the queue of its bridge, beside the events of the bus. So all changes of a device have one order. */
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
 import type { RecordedEvent, Taken } from '../intake/history-intake.js';

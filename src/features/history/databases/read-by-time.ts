@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Window } from './history-database.js';
 
 const rowsAtOnce = 2048;

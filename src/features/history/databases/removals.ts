@@ -1,7 +1,7 @@
-import { LimitedLog } from '../../../core/limited-log.js';
-import { Listeners } from '../../../core/listeners.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
-import { waitUntil } from '../../../core/time/waiting.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { Listeners } from '../../../base/listeners.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
+import { waitUntil } from '../../../base/time/waiting.js';
 import type { BridgeContext } from '../../bridges/api/bridge.js';
 import type { HistoryDatabase } from './history-database.js';
 

@@ -1,6 +1,6 @@
 /** The columns that all databases have, and how their rows are read. */
-import { ClusterError } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
 import type { Summary } from '../machine/summary.js';
 import type { Reading, Row } from './history-database.js';

@@ -1,9 +1,9 @@
 import { findSpelling } from '../../../config/similar-names.js';
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { concernsOf, listNames } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { streams } from '../../../state/streams/feature.js';

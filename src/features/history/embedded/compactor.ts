@@ -1,10 +1,10 @@
-import { must } from '../../../core/assert.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
+import { must } from '../../../base/assert.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
 
-import { createSharedYield } from '../../../core/time/turns.js';
-import { cautiousMs, dueNowMs } from '../../../core/time/cautious-time.js';
+import { createSharedYield } from '../../../base/time/turns.js';
+import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';

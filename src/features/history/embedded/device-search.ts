@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import { Failures } from './failures.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { DeviceList } from './machine/device-list.js';

@@ -1,5 +1,5 @@
 import { tenantHistoriesMax } from '../../../cluster/access/tenant.js';
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { StreamSource } from '../../../state/streams/api.js';
 import type { HistoryDefinition } from '../history-definition.js';

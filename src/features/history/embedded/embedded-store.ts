@@ -1,12 +1,12 @@
 import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.js';
 import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-types.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
-import { isFailover } from '../../../core/failures.js';
-import type { Logger } from '../../../core/logger.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
+import { isFailover } from '../../../base/failures.js';
+import type { Logger } from '../../../base/logger.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import { isAtLimit } from '../../../state/streams/api/engine.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {

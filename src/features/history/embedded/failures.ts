@@ -1,5 +1,5 @@
-import { errorText, readField } from '../../../core/errors.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import { errorText, readField } from '../../../base/errors.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
 import { historyParts } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 

@@ -1,4 +1,4 @@
-import { finishWithPauses } from '../../../core/time/slices.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
 import { type DeviceList, sortNames } from './machine/device-list.js';
 import type { FreshData } from './fresh-data.js';
 import type { BlockKey, Space, Table } from './machine/manifest.js';

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
-import { Pending } from '../../../core/pending.js';
-import { createSerializer } from '../../../core/time/serializer.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Pending } from '../../../base/pending.js';
+import { createSerializer } from '../../../base/time/serializer.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
 import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-headroom.js';
 

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { partitionName } from '../../../core/partition.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { partitionName } from '../../../base/partition.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
 import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
 import { shelves, type StreamEnds } from './machine/manifest.js';

@@ -1,4 +1,4 @@
-import { countSteps, finishWithPauses } from '../../../core/time/slices.js';
+import { countSteps, finishWithPauses } from '../../../base/time/slices.js';
 import type { Column } from '../blocks/columns.js';
 import { columnsPerSlice, decodeHours, encodeHours, mergeHours, shortenHours } from '../blocks/hour-block.js';
 import { hourMs } from '../machine/periods.js';

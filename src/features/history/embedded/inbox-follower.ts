@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import { createYield } from '../../../core/time/turns.js';
-import { waitFor, waitUntil } from '../../../core/time/waiting.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import { createYield } from '../../../base/time/turns.js';
+import { waitFor, waitUntil } from '../../../base/time/waiting.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
 import { batchesToPieces, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';

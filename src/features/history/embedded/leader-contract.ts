@@ -1,7 +1,7 @@
 import { call, defineService, stream } from '../../../cluster/rpc/contract.js';
 import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { onAbort } from '../../../core/abort-listener.js';
-import { CancelSource, type CancelToken } from '../../../core/cancel.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {

@@ -1,8 +1,8 @@
-import { CancelSource } from '../../../core/cancel.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
-import { waitFor, waitUntil } from '../../../core/time/waiting.js';
+import { CancelSource } from '../../../base/cancel.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
+import { waitFor, waitUntil } from '../../../base/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
 import { HistoryLeader } from './history-leader.js';
 

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import type { StreamGap } from '../../../state/streams/api.js';
 import { createFiller, type HistoryStreams, ownTopics } from './history-streams.js';
 import {

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { within } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { Chunk, ChunkSource } from '../../../state/streams/api/engine.js';
 import type { HistoryStreams } from './history-streams.js';

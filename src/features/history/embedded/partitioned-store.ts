@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import type { CancelToken } from '../../../core/cancel.js';
+import { must } from '../../../base/assert.js';
+import type { CancelToken } from '../../../base/cancel.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {
   DeviceRange,

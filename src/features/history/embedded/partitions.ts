@@ -1,8 +1,8 @@
 /** Which partition of an embedded history has a device, and how many a stored one has (decision 127). */
-import { ClusterError } from '../../../core/errors.js';
-import { findTopicPartition } from '../../../core/partition.js';
-import { busRootOf, toOwnName } from '../../../core/tenant-names.js';
-import { topicSegment } from '../../../core/topic.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTopicPartition } from '../../../base/partition.js';
+import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 

@@ -1,6 +1,6 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import { within } from '../../../core/time/waiting.js';
+import { within } from '../../../base/time/waiting.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { HistoryStreams } from './history-streams.js';

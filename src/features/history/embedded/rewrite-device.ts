@@ -1,7 +1,7 @@
 /** Corrects the data of a device: it is written again, and the same commit removes all its older blocks (decision 119). */
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { finishWithPauses } from '../../../core/time/slices.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
 import type { HistoryEntry } from '../api.js';
 import { type Column, isSelected } from '../blocks/columns.js';
 import { decodeHours, mergeHours } from '../blocks/hour-block.js';

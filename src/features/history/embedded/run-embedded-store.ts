@@ -1,6 +1,6 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { must } from '../../../core/assert.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { must } from '../../../base/assert.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { type Absence, dataOwnersOf } from '../../../host/data-owners.js';
 import type { FeatureHost } from '../../../host/feature.js';

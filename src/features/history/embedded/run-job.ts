@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import { evenPieces, findBlock, type Layer, mergeLayers } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
 import {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { streams } from '../../../state/streams/feature.js';
 import type { HistoryStore } from '../history-store.js';

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.js';
 import { hoursSuffice } from '../blocks/device-summarizer.js';

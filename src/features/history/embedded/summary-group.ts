@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { DeviceSummarizer } from '../blocks/device-summarizer.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { checkMeters, historyLimits } from '../machine/query-cost.js';

@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import { type BlockKey, type HistoryGap, type Shelf, type Table, type TableLabel } from './machine/manifest.js';
 import { type Block, blockBytesMax, blocksToPage, type PageRef, refsToIndex } from './machine/pages.js';
 import { endsTable } from './machine/plan-job.js';

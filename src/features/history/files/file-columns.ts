@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { FileOptions } from './file-options.js';
 import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.js';
 

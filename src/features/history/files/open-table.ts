@@ -1,4 +1,4 @@
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';
 import { type RepeatedHour, RepeatedHours } from './repeated-hours.js';

@@ -1,6 +1,6 @@
 import { isDateCell } from '../../../config/table-dates.js';
 import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import { describeGiven } from '../../../base/option-checks.js';
 import type { HistoryValue } from '../api.js';
 import { convertUnit, splitUnit } from './cell-units.js';
 import { invalid } from './file-columns.js';

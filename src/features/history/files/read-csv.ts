@@ -1,6 +1,6 @@
 import { Parser } from 'csv-parse';
 import { checkCells, createTableDecoder, isFillerRow } from '../../../config/table-text.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { findColumns, invalid, isInfluxHeader } from './file-columns.js';
 import { countLineEnds, findHeader, type Header, headLines, toSettings } from './find-header.js';
 import { openTable, type Pass, type TableItem } from './open-table.js';

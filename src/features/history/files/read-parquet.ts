@@ -7,9 +7,9 @@ import {
   parquetSchema,
   type SchemaElement,
 } from 'hyparquet';
-import { timeToText } from '../../../core/date-text.js';
-import { errorText } from '../../../core/errors.js';
-import { bytesToText } from '../../../core/text.js';
+import { timeToText } from '../../../base/date-text.js';
+import { errorText } from '../../../base/errors.js';
+import { bytesToText } from '../../../base/text.js';
 import { findDateMs } from '../query/time-text.js';
 import { findColumns, invalid } from './file-columns.js';
 import { openTable } from './open-table.js';

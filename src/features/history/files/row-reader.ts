@@ -1,7 +1,7 @@
 import type { NumberHints } from '../../../config/table-numbers.js';
 import { checkCells, isTotalCaption } from '../../../config/table-text.js';
-import { errorText, withoutCode } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import { flattenReadings } from '../intake/flatten-readings.js';

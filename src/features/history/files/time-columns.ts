@@ -1,5 +1,5 @@
 import { findClock, isDateCell } from '../../../config/table-dates.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /** The header of a table, and its first rows. */
 export interface TableHead {

@@ -1,8 +1,8 @@
 import { DateColumn, findClock } from '../../../config/table-dates.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { timeToText } from '../../../core/date-text.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { findTimesInZone, type Offsets } from '../../../core/time/zone-offsets.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { timeToText } from '../../../base/date-text.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { findTimesInZone, type Offsets } from '../../../base/time/zone-offsets.js';
 import { findDateMs, findWrittenTime, openZone } from '../query/time-text.js';
 import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HistoryPoint } from '../api.js';
 import { isKeyTitle } from './file-columns.js';
 import { isMissing } from './read-cells.js';

@@ -1,4 +1,4 @@
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import { protectText } from './spreadsheet-text.js';
 

@@ -1,4 +1,4 @@
-import type { Offsets } from '../../../core/time/zone-offsets.js';
+import type { Offsets } from '../../../base/time/zone-offsets.js';
 import { invalid } from './file-columns.js';
 
 /** Hours ahead of UTC. The runtime knows each abbreviation only in some locales. */

@@ -1,4 +1,4 @@
-import { hasFields } from '../../../core/value-paths.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { findStorableJson, readingLimits } from './reading-limits.js';
 
 /** The value of an entry, as stores get it. */

@@ -1,6 +1,6 @@
-import { isDate } from '../../../core/data.js';
-import { isLongInteger } from '../../../core/parse-json.js';
-import { hasFields, keyToPath } from '../../../core/value-paths.js';
+import { isDate } from '../../../base/data.js';
+import { isLongInteger } from '../../../base/parse-json.js';
+import { hasFields, keyToPath } from '../../../base/value-paths.js';
 import type { HistoryValue } from '../api.js';
 import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits } from './reading-limits.js';
 

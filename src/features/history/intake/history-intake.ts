@@ -1,7 +1,7 @@
-import { isDate } from '../../../core/data.js';
-import { readField } from '../../../core/errors.js';
-import { findIsoTimeMs } from '../../../core/time/epoch.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { isDate } from '../../../base/data.js';
+import { readField } from '../../../base/errors.js';
+import { findIsoTimeMs } from '../../../base/time/epoch.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { goodValues } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.js';
 import { toEntryValue } from './entry-value.js';

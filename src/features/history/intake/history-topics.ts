@@ -1,5 +1,5 @@
-import { busRootOf, toOwnName } from '../../../core/tenant-names.js';
-import { topicSegment } from '../../../core/topic.js';
+import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.js';
 
 /** The devices of a history. */
 export interface HistoryScope {

@@ -1,4 +1,4 @@
-import { LimitedLog } from '../../../core/limited-log.js';
+import { LimitedLog } from '../../../base/limited-log.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { HistoryIntake, type IntakeOptions } from './history-intake.js';
 import { historyMetrics } from '../history-metrics.js';

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashText } from '../../../core/hash.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashText } from '../../../base/hash.js';
 
 /** The last time of each series, by its hash: a commit must not keep the name of a removed device. A collision only makes a time later. */
 export type LastTimes = readonly (readonly [hash: number, timeMs: number])[];

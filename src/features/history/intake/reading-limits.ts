@@ -1,5 +1,5 @@
-import { toLiveBytes } from '../../../core/heap-bytes.js';
-import { isWellFormed, utf8Length } from '../../../core/text.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { isWellFormed, utf8Length } from '../../../base/text.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import type { HistoryValue } from '../api.js';
 

@@ -1,5 +1,5 @@
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { segmentToText, topicToSegments } from '../../../core/topic.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { segmentToText, topicToSegments } from '../../../base/topic.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { HistoryEntryKind } from '../api.js';
 

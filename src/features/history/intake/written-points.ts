@@ -1,8 +1,8 @@
 /** The forms in which points of `write` lie in an inbox. */
-import { readField } from '../../../core/errors.js';
-import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { topicSegment } from '../../../core/topic.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { readField } from '../../../base/errors.js';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { HistoryPoint } from '../api.js';
 import { findStorable, isStorablePath, isStorableTime, isValue } from './reading-limits.js';
 

@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import type { HistoryAggregate, HistoryFill, HistorySeries, HistoryValue } from '../api/history-data.js';
 import type { DeviceSummaries } from '../history-store.js';
 import { type AggregateCells, createCells } from './aggregate-cells.js';

@@ -1,7 +1,7 @@
-import { timeToDate } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { finishNow, type Sliced } from '../../../core/time/slices.js';
-import { zoneToOffsets } from '../../../core/time/zone-offsets.js';
+import { timeToDate } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { finishNow, type Sliced } from '../../../base/time/slices.js';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import { historyLimits } from './query-cost.js';
 
 /** The length of the periods that have stored summaries. */

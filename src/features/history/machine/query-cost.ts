@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 
 /** What one question for aggregates may cost. */
 export const historyLimits = {

@@ -1,5 +1,5 @@
 import { durationToText } from '../../../config/units.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { HistoryAggregate, HistoryFill } from '../api.js';
 import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.js';
 import type { AnswerBuilder } from '../machine/answer-builder.js';

@@ -1,4 +1,4 @@
-import type { Sliced } from '../../../core/time/slices.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.js';
 import { aggregateNames } from './questions.js';
 

@@ -1,8 +1,8 @@
 import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { describeGiven } from '../../../core/option-checks.js';
-import { hasFields } from '../../../core/value-paths.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { describeGiven } from '../../../base/option-checks.js';
+import { hasFields } from '../../../base/value-paths.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import type { NamedStore } from '../history-store.js';

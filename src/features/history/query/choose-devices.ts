@@ -1,8 +1,8 @@
 import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import type { DevicePage, DeviceQuery } from '../../devices/api.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';

@@ -1,5 +1,5 @@
-import type { ReportOrder } from '../../../core/report-order.js';
-import { hasFields, keyToPath } from '../../../core/value-paths.js';
+import type { ReportOrder } from '../../../base/report-order.js';
+import { hasFields, keyToPath } from '../../../base/value-paths.js';
 import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
 import { flattenReadings } from '../intake/flatten-readings.js';

@@ -1,9 +1,9 @@
 /** Deletes readings and moves histories. What is allowed is decided here, above the stores. */
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { HistoryCorrected } from '../api.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';

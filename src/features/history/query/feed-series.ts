@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import type { HistoryPoint } from '../api.js';
 import type { DeviceSummaries, StoreQuery, StoreSelection } from '../history-store.js';
 import { hourMs } from '../machine/periods.js';

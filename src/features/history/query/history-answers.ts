@@ -1,14 +1,14 @@
 import type { Labels } from '../../../cluster/access/scope.js';
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { finishWithPauses } from '../../../core/time/slices.js';
-import { createSharedYield } from '../../../core/time/turns.js';
-import { within } from '../../../core/time/waiting.js';
-import { majorityMs } from '../../../core/time/cautious-time.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
+import { createSharedYield } from '../../../base/time/turns.js';
+import { within } from '../../../base/time/waiting.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
 import { findLabel, toName } from '../../devices/api/device-names.js';
 import type {
   HistoryAnswer,

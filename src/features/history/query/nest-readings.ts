@@ -1,4 +1,4 @@
-import { parseExactJson } from '../../../core/parse-json.js';
+import { parseExactJson } from '../../../base/parse-json.js';
 import type { HistoryValue } from '../api.js';
 
 type Tree = Map<string, Tree | HistoryValue>;

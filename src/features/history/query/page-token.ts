@@ -1,6 +1,6 @@
-import { base64ToBytes, bytesToBase64 } from '../../../core/base64.js';
-import { ClusterError } from '../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { base64ToBytes, bytesToBase64 } from '../../../base/base64.js';
+import { ClusterError } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { readingLimits } from '../intake/reading-limits.js';
 import type { TimeRange } from './questions.js';
 

@@ -1,9 +1,9 @@
 import type { Resolved } from '../../../config/field.js';
 import { choice, count, data, fields, list, map, text } from '../../../config/kinds.js';
 import { findDurationMs } from '../../../config/units.js';
-import { optionError } from '../../../core/option-checks.js';
+import { optionError } from '../../../base/option-checks.js';
 import { readingLimits } from '../intake/reading-limits.js';
-import { toTimeInZone } from '../../../core/time/zone-offsets.js';
+import { toTimeInZone } from '../../../base/time/zone-offsets.js';
 import { findDateMs, findWrittenTime, openZone } from './time-text.js';
 
 /** All aggregates. */

@@ -1,4 +1,4 @@
-import { toJson } from '../../../core/plain-json.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type { StoreEntryQuery, StoreSelection } from '../history-store.js';
 import { weighPoint } from './check-point.js';

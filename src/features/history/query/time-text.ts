@@ -1,7 +1,7 @@
-import { isDate } from '../../../core/data.js';
-import { textToTime } from '../../../core/date-text.js';
-import { optionError } from '../../../core/option-checks.js';
-import { type Offsets, zoneToOffsets } from '../../../core/time/zone-offsets.js';
+import { isDate } from '../../../base/data.js';
+import { textToTime } from '../../../base/date-text.js';
+import { optionError } from '../../../base/option-checks.js';
+import { type Offsets, zoneToOffsets } from '../../../base/time/zone-offsets.js';
 
 /** A date with a time of day, as a text has it. */
 export interface WrittenTime {

@@ -1,6 +1,6 @@
-import { readField } from '../../../core/errors.js';
-import { pickRandom } from '../../../core/random.js';
-import { every } from '../../../core/time/every.js';
+import { readField } from '../../../base/errors.js';
+import { pickRandom } from '../../../base/random.js';
+import { every } from '../../../base/time/every.js';
 import { soundDisk } from '../../../io/storage/sim/sim-disk.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../../testing/gray-failures.js';

@@ -1,4 +1,4 @@
-import { CancelSource, type CancelToken } from '../../../core/cancel.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { Counter, Gauge, Histogram, Metrics } from '../../../io/metrics/api.js';

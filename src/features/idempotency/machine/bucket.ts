@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { utf8Length } from '../../../core/text.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { utf8Length } from '../../../base/text.js';
 import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 
 /** Keys are spread over this many buckets. One read of a bucket finds a key, the capacity that is left, and what has expired. */

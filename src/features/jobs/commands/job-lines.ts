@@ -1,7 +1,7 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../core/date-text.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { toJson } from '../../../core/plain-json.js';
+import { timeToText } from '../../../base/date-text.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { JobInfo, JobSummary } from '../api.js';
 import { listStates, toListState } from '../job-states.js';
 import type { StartedRun } from '../wires.js';

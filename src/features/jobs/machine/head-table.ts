@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import { hashText } from '../../../core/hash.js';
-import { sliceToText, textInto, utf8Length } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { hashText } from '../../../base/hash.js';
+import { sliceToText, textInto, utf8Length } from '../../../base/text.js';
 import type { JobListState } from '../job-states.js';
 
 /** Who works on a run. */

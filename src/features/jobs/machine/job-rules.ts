@@ -1,5 +1,5 @@
 /** Which run begins where and when, and which one is forgotten. The workers apply these rules to the registry, and a leader applies them to a stream. */
-import { findRendezvous } from '../../../core/rendezvous.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
 import type { Claim, JobQueue, RunHead } from './job-queue.js';
 import { aloneMs } from './probation.js';
 import { type RecentClaims, scheduledKey } from './run-records.js';

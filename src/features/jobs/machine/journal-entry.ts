@@ -1,5 +1,5 @@
 /** The records of the stream of a job; see docs/reference/formats.md. */
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { JobListState } from '../job-states.js';
 import type { Claim, RunHead } from './job-queue.js';
 import type { RecentClaims, ScheduleRecord } from './run-records.js';

@@ -1,6 +1,6 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { ClusterError } from '../../../core/errors.js';
-import { copyText, utf8Length } from '../../../core/text.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { ClusterError } from '../../../base/errors.js';
+import { copyText, utf8Length } from '../../../base/text.js';
 import { type Claim, isEndedState, JobQueue, type RunHead, toHead, toQueueKey } from './job-queue.js';
 import {
   addClaims,

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import type { Clock } from '../../../base/clock.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
 
 /** One loss is usually the fault of the machine, so the runs of a dead node first start again all at once. */
 const usualLossesMax = 1;

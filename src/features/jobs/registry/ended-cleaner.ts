@@ -1,5 +1,5 @@
-import { cautiousMs } from '../../../core/time/cautious-time.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import { nameToPath } from '../../../state/registry/api/registry-checks.js';
 import { createExpiryWarning } from '../early-expiry.js';
 import type { JobsDeps } from '../job-deps.js';

@@ -1,4 +1,4 @@
-import { findRendezvous } from '../../../core/rendezvous.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
 import type { RegistryEntry } from '../../../state/registry/api/registry-backend.js';
 import type { RegistryEvent } from '../../../state/registry/api.js';
 import { blockerName } from '../job-records.js';

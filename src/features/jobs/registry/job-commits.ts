@@ -1,4 +1,4 @@
-import { dueNowMs } from '../../../core/time/cautious-time.js';
+import { dueNowMs } from '../../../base/time/cautious-time.js';
 import type {
   RegistryCommit,
   RegistryCondition,

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Registry } from '../../../state/registry/api.js';
 import type { RegistryCondition, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import { JobPaths, jobsRoot, keyToName, known, putRecord, shards } from '../job-records.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Random } from '../../../core/random.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { repeat } from '../../../state/registry/client/waiting.js';
 import type { DefinedJob, JobRun } from '../api.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';

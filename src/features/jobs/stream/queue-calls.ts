@@ -1,8 +1,8 @@
 import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.js';
 import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import { hashText } from '../../../core/hash.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import { hashText } from '../../../base/hash.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { folderCapability, jobStreamsCapability } from '../../../host/member-traits.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { nextTurn } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { nextTurn } from '../../../base/time/waiting.js';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
 import { EventReader, type HostedStream, type NodeStreams } from '../../../state/streams/api/engine.js';
 import type { RunHead } from '../machine/job-queue.js';

@@ -1,10 +1,10 @@
 import type { Subscription } from 'rxjs';
-import { ClusterError } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import { Listeners } from '../../../core/listeners.js';
-import { Alarm } from '../../../core/time/alarm.js';
-import { cautiousMs, dueNowMs } from '../../../core/time/cautious-time.js';
-import { waitFor, within } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import { Listeners } from '../../../base/listeners.js';
+import { Alarm } from '../../../base/time/alarm.js';
+import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
+import { waitFor, within } from '../../../base/time/waiting.js';
 import type { FoundLag } from '../../../host/lags.js';
 import { createExpiryWarning } from '../early-expiry.js';
 import type { JobsDeps } from '../job-deps.js';

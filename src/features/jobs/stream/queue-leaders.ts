@@ -1,7 +1,7 @@
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import { createSerializer } from '../../../core/time/serializer.js';
-import { sleep, waitUntil } from '../../../core/time/waiting.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import { createSerializer } from '../../../base/time/serializer.js';
+import { sleep, waitUntil } from '../../../base/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';

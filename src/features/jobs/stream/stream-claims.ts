@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { retryWhile } from '../../../core/time/retry.js';
-import { nextTurn } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { retryWhile } from '../../../base/time/retry.js';
+import { nextTurn } from '../../../base/time/waiting.js';
 import type { RegistrySession } from '../../../state/registry/api.js';
 import type { RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import type { Grant, JobAttempt } from '../job-attempt.js';

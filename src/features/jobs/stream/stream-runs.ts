@@ -1,7 +1,7 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { classifyFailure, isTransient } from '../../../core/failures.js';
-import { retry } from '../../../core/time/retry.js';
-import { nextTurn, within } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { classifyFailure, isTransient } from '../../../base/failures.js';
+import { retry } from '../../../base/time/retry.js';
+import { nextTurn, within } from '../../../base/time/waiting.js';
 import type { JobsDeps } from '../job-deps.js';
 import type { JobListState } from '../job-states.js';
 import type { RunHead, RunQuery } from '../machine/job-queue.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import { JobSchedule } from '../job-schedule.js';
 import type { RunHead } from '../machine/job-queue.js';
 import { assignRuns, findAllowance } from '../machine/job-rules.js';

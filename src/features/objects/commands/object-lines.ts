@@ -1,5 +1,5 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 import type { ObjectInfo, TypeInfo } from '../object-info.js';
 
 /** A type with the node that has reported it. */

@@ -1,6 +1,6 @@
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, withoutCode } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
+import { ClusterError, withoutCode } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
 import { writeBackup } from '../backup-folder.js';
 import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';

@@ -1,6 +1,6 @@
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { endsInTime, sleep } from '../../../core/time/waiting.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
 import { askCondition } from '../ask-condition.js';

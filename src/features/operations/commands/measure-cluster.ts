@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { sendMqttLoad } from '../mqtt-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from '../operations-contract.js';

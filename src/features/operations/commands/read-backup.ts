@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative, sep } from 'node:path';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import { type BackupFacts, factsFile, sumsFile, writeHashed } from '../backup-folder.js';
 import { isDataPath } from '../copy-cluster.js';
 

@@ -1,4 +1,4 @@
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 import type { RolloutDevice, RolloutStatus } from '../api.js';
 
 /** One line with the progress of a rollout. */

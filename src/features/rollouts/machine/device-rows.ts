@@ -1,4 +1,4 @@
-import { utf8Length } from '../../../core/text.js';
+import { utf8Length } from '../../../base/text.js';
 import type { RolloutDeviceState } from '../api/rollout-states.js';
 
 /** `replaced`: a newer rollout has the device. Unlike `skipped`, that is final. */

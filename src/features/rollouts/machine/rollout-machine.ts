@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import { ClusterError } from '../../../base/errors.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
 import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
 import type { DeviceFacts, DeviceHabits, Progress, SendOutcome } from './device-signs.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';

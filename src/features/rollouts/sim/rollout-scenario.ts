@@ -1,5 +1,5 @@
-import { errorText } from '../../../core/errors.js';
-import { pickRandom, type Random, shuffle } from '../../../core/random.js';
+import { errorText } from '../../../base/errors.js';
+import { pickRandom, type Random, shuffle } from '../../../base/random.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';

@@ -1,6 +1,6 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { after } from '../../../core/clock.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { after } from '../../../base/clock.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { DeviceClientHandlers, TransportMessage } from '../../devices/api/device.js';
 import type { SimFleet } from '../../devices/sim/sim-fleet.js';
 import type { RolloutChecker } from './rollout-checker.js';

@@ -1,7 +1,7 @@
-import { base64ToBytes } from '../../../core/base64.js';
-import { readField } from '../../../core/errors.js';
-import { toJson } from '../../../core/plain-json.js';
-import { bytesToText } from '../../../core/text.js';
+import { base64ToBytes } from '../../../base/base64.js';
+import { readField } from '../../../base/errors.js';
+import { toJson } from '../../../base/plain-json.js';
+import { bytesToText } from '../../../base/text.js';
 import { valueAt } from '../../../expression/value-at.js';
 import type { Alarm } from './rule-state.js';
 

@@ -1,4 +1,4 @@
-import type { CancelToken } from '../../../core/cancel.js';
+import type { CancelToken } from '../../../base/cancel.js';
 import type { RpcApi } from '../../../cluster/rpc/api.js';
 import type { ConnectTls } from '../../../io/tls/tls-options.js';
 

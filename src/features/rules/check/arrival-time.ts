@@ -1,6 +1,6 @@
 import type { ParsedNode } from 'yaml';
 import { parseYaml } from '../../../config/yaml.js';
-import { segmentToText } from '../../../core/topic.js';
+import { segmentToText } from '../../../base/topic.js';
 import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** The products whose messages a rule times by their arrival, if its results depend on the time. `*` stands for all products. */

@@ -1,7 +1,7 @@
 import { isMap, isSeq, type ParsedNode } from 'yaml';
 import { simplify } from '../../../config/similar-names.js';
 import { parseYaml } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import type { RuleSteps } from '../api.js';
 import { flowFields } from '../flow/flow-reader.js';
 import type { FlowBox, RuleFlow } from '../rule-view.js';

@@ -1,6 +1,6 @@
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isScalar, type ParsedNode } from 'yaml';
-import { toJson } from '../../../core/plain-json.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 

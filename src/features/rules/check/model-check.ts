@@ -1,7 +1,7 @@
 import type { ParsedNode } from 'yaml';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
-import { segmentToText } from '../../../core/topic.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
+import { segmentToText } from '../../../base/topic.js';
 import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import { suggestName } from '../../../config/similar-names.js';

@@ -1,8 +1,8 @@
 import { withYaml } from '../../../config/yaml.js';
-import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
-import { createSerializer } from '../../../core/time/serializer.js';
-import { finishWithPauses } from '../../../core/time/slices.js';
-import { createSharedYield, createYield } from '../../../core/time/turns.js';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
+import { createSerializer } from '../../../base/time/serializer.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
+import { createSharedYield, createYield } from '../../../base/time/turns.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import type { ResourceDocument, ResourceKind } from '../../../host/resource-kind.js';

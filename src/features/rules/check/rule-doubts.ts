@@ -1,6 +1,6 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
-import type { TopicPattern } from '../../../core/topic.js';
+import type { TopicPattern } from '../../../base/topic.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { collectNames } from '../../../expression/fast-expression.js';
 import { textToValue } from '../cluster/text-to-value.js';

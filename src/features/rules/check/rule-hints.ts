@@ -1,4 +1,4 @@
-import { matchesPattern, topicToSegments } from '../../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 
 /** Says why a rule may have done nothing so far. `topics` are some that were published. See `RuleStats` for `missingField`. */
 export function findHint(

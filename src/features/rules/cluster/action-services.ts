@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
-import { TurnBudget } from '../../../core/time/turn-budget.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import type { InvokeOptions } from '../../../cluster/rpc/api.js';
 import type { HttpAnswer, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';

@@ -1,6 +1,6 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { findText, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';

@@ -1,19 +1,19 @@
-import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../core/tenant-names.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import {
   matchesPattern,
   parsePattern,
   segmentToText,
   type TopicPattern,
   topicToSegments,
-} from '../../../core/topic.js';
+} from '../../../base/topic.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { eachRetained } from '../../broker/api/each-retained.js';
 import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
-import { isOlderValue, type OrderedValues, orderHeader, orderToHeader } from '../../../core/report-order.js';
+import { isOlderValue, type OrderedValues, orderHeader, orderToHeader } from '../../../base/report-order.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
 

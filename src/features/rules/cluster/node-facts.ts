@@ -1,6 +1,6 @@
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';

@@ -19,7 +19,7 @@ import { concernsOf } from '../../../host/concerns.js';
 import { lagsOf } from '../../../host/lags.js';
 import { perNode } from '../../../host/host-of.js';
 import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { toClusterName } from '../../../core/tenant-names.js';
+import { toClusterName } from '../../../base/tenant-names.js';
 import { logRuleFailure } from '../../devices/api/device-facts.js';
 import { findRemovals } from '../../devices/api/find-removals.js';
 import { historyNotesOf } from '../../devices/api/history-notes.js';

@@ -1,8 +1,8 @@
 import type { Subscription } from 'rxjs';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashText } from '../../../core/hash.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashText } from '../../../base/hash.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { peersContract } from './peers-contract.js';
 

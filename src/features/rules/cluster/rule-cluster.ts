@@ -1,6 +1,6 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { every } from '../../../core/time/every.js';
-import { waitUntil } from '../../../core/time/waiting.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { every } from '../../../base/time/every.js';
+import { waitUntil } from '../../../base/time/waiting.js';
 import type { RuleRunner } from '../rule-runner.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import { type OwnAlarms, PageSize } from '../state/own-alarms.js';

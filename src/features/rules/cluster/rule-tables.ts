@@ -1,5 +1,5 @@
 import { parse } from 'csv-parse/sync';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import { textToValue } from './text-to-value.js';
 
 const rowsMax = 100_000;

@@ -1,6 +1,6 @@
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { parseJson } from '../../../core/parse-json.js';
-import type { TurnBudget } from '../../../core/time/turn-budget.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { parseJson } from '../../../base/parse-json.js';
+import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import { isTextAnswer } from '../../../io/http-client/answer-text.js';
 import { type HttpAnswer as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { Socket } from 'node:net';
 import { domainToASCII } from 'node:url';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { loadPeer } from '../../../io/nodejs/optional-peers.js';
 import type { Mail } from '../api/rule-services.js';
 

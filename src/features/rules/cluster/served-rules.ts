@@ -1,11 +1,11 @@
 import { withYaml } from '../../../config/yaml.js';
-import { finishWithPauses, type Sliced } from '../../../core/time/slices.js';
-import { createYield } from '../../../core/time/turns.js';
+import { finishWithPauses, type Sliced } from '../../../base/time/slices.js';
+import { createYield } from '../../../base/time/turns.js';
 import { Observable } from 'rxjs/internal/Observable';
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
-import { toJson } from '../../../core/plain-json.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
+import { toJson } from '../../../base/plain-json.js';
 import { describeFlow } from '../check/describe-flow.js';
 import type { RuleExtensions } from '../api.js';
 import type { RuleLanguage } from '../rule-compiler.js';

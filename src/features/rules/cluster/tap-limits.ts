@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { WindowLimit } from '../../../core/time/rate-limit.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { WindowLimit } from '../../../base/time/rate-limit.js';
 import type { RuleActivity } from '../rule-view.js';
 import type { OfferActivity } from './watch-rule.js';
 

@@ -1,6 +1,6 @@
 import { usualRuleBytes } from '../../../cluster/access/tenant.js';
-import { LimitedLog } from '../../../core/limited-log.js';
-import { onGrid } from '../../../core/time/grid.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { onGrid } from '../../../base/time/grid.js';
 import { Budget } from '../../../expression/budget.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { HostNode } from '../../../host/host-node.js';

@@ -6,8 +6,8 @@ import {
   toPublishedTopic,
   toTenantBus,
 } from '../../../cluster/access/tenant-bus.js';
-import { ClusterError } from '../../../core/errors.js';
-import { toClusterName } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toClusterName } from '../../../base/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
 import { meterDeliveries } from '../quota/metered-deliveries.js';

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
-import { isPlainObject } from '../../../core/data.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
-import { toJson } from '../../../core/plain-json.js';
-import { bytesToText } from '../../../core/text.js';
+import { isPlainObject } from '../../../base/data.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { toJson } from '../../../base/plain-json.js';
+import { bytesToText } from '../../../base/text.js';
 
 /** The value of an event for a person: JSON, or the text of a payload. */
 export function valueToText(value: unknown): string {

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { RuleRunner } from '../rule-runner.js';
 import type { RuleActivity } from '../rule-view.js';
 import type { StepReport } from '../api/rule-services.js';

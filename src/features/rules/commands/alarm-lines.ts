@@ -1,9 +1,9 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../core/date-text.js';
-import { toJson } from '../../../core/plain-json.js';
+import { timeToText } from '../../../base/date-text.js';
+import { toJson } from '../../../base/plain-json.js';
 import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
 import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 /** An alarm for a person. */
 export function alarmToLine(alarm: Alarm, displayName?: string): string {

@@ -1,11 +1,11 @@
 import pc from 'picocolors';
-import { toJson } from '../../../core/plain-json.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { FlowBox, RuleActivity } from '../rule-view.js';
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 import type { RuleInfo, RuleRow } from '../cluster/rule-answers.js';
 import { valueToText } from '../cluster/value-text.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
 

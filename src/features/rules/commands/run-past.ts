@@ -1,9 +1,9 @@
 import pc from 'picocolors';
 import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import { faultsToError } from '../rule-fault.js';

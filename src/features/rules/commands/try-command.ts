@@ -1,5 +1,5 @@
 import { duration, fields } from '../../../config/kinds.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { type Command, defineNodeCommand } from '../../../host/commands/command.js';
 import { flag, pairs, repeated } from '../../../host/operations/inputs.js';
 import { pastFlags } from '../trial/past-operations.js';

@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import { findDoubts } from '../../../config/doubtful-texts.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { silentLogger } from '../../../core/logger.js';
-import { parseJson } from '../../../core/parse-json.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import { parseJson } from '../../../base/parse-json.js';
 import { decodeTextFile } from '../../../config/text-file.js';
-import { textToBytes } from '../../../core/text.js';
+import { textToBytes } from '../../../base/text.js';
 import { resourceFields } from '../rule-compiler.js';
 import { faultsToError } from '../rule-fault.js';
 import type { RuleActivity, TrialEvent } from '../rule-view.js';

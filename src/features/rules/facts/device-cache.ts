@@ -1,13 +1,13 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { readField } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import type { Logger } from '../../../core/logger.js';
-import { copyText } from '../../../core/text.js';
-import { nextTurn, sleep } from '../../../core/time/waiting.js';
-import { hasFields } from '../../../core/value-paths.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
+import { copyText } from '../../../base/text.js';
+import { nextTurn, sleep } from '../../../base/time/waiting.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
-import type { ReportOrder } from '../../../core/report-order.js';
+import type { ReportOrder } from '../../../base/report-order.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import {
   findReportMs,

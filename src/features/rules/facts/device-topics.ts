@@ -1,5 +1,5 @@
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { segmentToText, type TopicPattern } from '../../../core/topic.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { segmentToText, type TopicPattern } from '../../../base/topic.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { nameToRef } from '../../devices/api/device-names.js';

@@ -1,5 +1,5 @@
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { segmentToText, type TopicPattern } from '../../../core/topic.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { segmentToText, type TopicPattern } from '../../../base/topic.js';
 import { findCapturedName } from '../../devices/api/device-facts.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { RuleMessage } from '../api.js';

@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
+import { readField } from '../../../base/errors.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
 import type { DeviceInfo, DeviceWanted } from '../../devices/api.js';
 import {
   findGoodValues,
@@ -10,7 +10,7 @@ import {
   toLastValue,
 } from '../../devices/api/device-facts.js';
 import type { ProductModel } from '../../devices/api/product.js';
-import type { ReportOrder } from '../../../core/report-order.js';
+import type { ReportOrder } from '../../../base/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { textToValue } from '../cluster/text-to-value.js';
 import { reportEnd } from './fact-names.js';

@@ -1,4 +1,4 @@
-import type { TopicPattern } from '../../../core/topic.js';
+import type { TopicPattern } from '../../../base/topic.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import type { OfferedFacts } from '../../../expression/expression-compiler.js';
 import { factTypes, findReportPattern } from './fact-names.js';

@@ -1,11 +1,11 @@
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { ClusterError } from '../../../core/errors.js';
-import { toHeapBytes } from '../../../core/heap-bytes.js';
-import { every } from '../../../core/time/every.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { sleep, waitUntil } from '../../../core/time/waiting.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { findOrder } from '../../../core/report-order.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { every } from '../../../base/time/every.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { sleep, waitUntil } from '../../../base/time/waiting.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { findOrder } from '../../../base/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';

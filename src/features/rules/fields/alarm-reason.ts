@@ -1,9 +1,9 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
 import { durationToText } from '../../../config/units.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { segmentToText } from '../../../core/topic.js';
-import { keyToPath } from '../../../core/value-paths.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { segmentToText } from '../../../base/topic.js';
+import { keyToPath } from '../../../base/value-paths.js';
 import { type ConditionValue, findConditionValues, findFieldPath } from '../../../expression/condition-values.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { nameToRef } from '../../devices/api/device-names.js';

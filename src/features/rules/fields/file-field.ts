@@ -14,7 +14,7 @@ import { readValue } from '../../../config/read.js';
 import { findMeant, findSpelling, suggestName } from '../../../config/similar-names.js';
 import { durationToText } from '../../../config/units.js';
 import type { YamlDocument } from '../../../config/yaml.js';
-import { matchesPattern, topicToSegments } from '../../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 import type { PlacedText, ReportFault, TextPlace } from '../../../expression/api.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { TemplateCompiler } from '../../../expression/template-compiler.js';

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import type { CompileLater, RuleValue } from '../../../expression/api.js';
 
 /** In characters. They are compiled in about 10 ms. */

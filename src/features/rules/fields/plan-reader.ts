@@ -1,5 +1,5 @@
 import { expectedOf } from '../../../config/faults.js';
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';

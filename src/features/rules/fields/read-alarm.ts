@@ -1,5 +1,5 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { hasFields } from '../../../core/value-paths.js';
+import { hasFields } from '../../../base/value-paths.js';
 import {
   findResult,
   type PartialCondition,

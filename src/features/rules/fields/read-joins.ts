@@ -1,6 +1,6 @@
 import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
 import { expectedOf } from '../../../config/faults.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RuleValue } from '../api.js';
 import { joinFields, joinWhat, ruleFields } from '../options.js';
 import type { FileField } from './file-field.js';

@@ -1,5 +1,5 @@
 import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.js';
-import { errorText } from '../../../core/errors.js';
+import { errorText } from '../../../base/errors.js';
 import type { PlacedText } from '../../../expression/api.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { FileField } from './file-field.js';

@@ -1,9 +1,9 @@
 import { Cron } from 'croner';
 import { expectedOf } from '../../../config/faults.js';
-import { isDate } from '../../../core/data.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { isLongInteger } from '../../../core/parse-json.js';
-import { findEpochMs } from '../../../core/time/epoch.js';
+import { isDate } from '../../../base/data.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { isLongInteger } from '../../../base/parse-json.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
 import type { RuleField, RuleValue } from '../api.js';
 import { ruleFields } from '../options.js';
 

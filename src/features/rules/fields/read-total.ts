@@ -1,5 +1,5 @@
 import { expectedOf } from '../../../config/faults.js';
-import { parsePattern } from '../../../core/topic.js';
+import { parsePattern } from '../../../base/topic.js';
 import { findReportPattern, reportEnd } from '../facts/fact-names.js';
 import { totalKinds, type TotalPlan } from '../machine/rule-plan.js';
 import { totalFields, totalResultFields, totalWhat } from '../options.js';

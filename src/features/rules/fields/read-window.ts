@@ -1,4 +1,4 @@
-import { zoneToOffsets } from '../../../core/time/zone-offsets.js';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import { type Aggregate, aggregateKinds } from '../machine/aggregates.js';
 import { type WindowPlan, windowsMax } from '../machine/rule-plan.js';
 import { dayMs, WindowCalendar } from '../machine/window-calendar.js';

@@ -1,7 +1,7 @@
 import type { Field } from '../../../config/field.js';
 import { data, duration, lateSecret, text } from '../../../config/kinds.js';
 import { findDurationMs } from '../../../config/units.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RuleValue } from '../api.js';
 import type { AlarmWait } from '../machine/rule-plan.js';
 import type { Compiled, FileField } from './file-field.js';

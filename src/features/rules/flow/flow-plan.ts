@@ -1,5 +1,5 @@
-import { ClusterError, errorText } from '../../../core/errors.js';
-import type { Retry } from '../../../core/time/backoff.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import type { Retry } from '../../../base/time/backoff.js';
 import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.js';
 
 /** The actions of a rule, as they were read. */

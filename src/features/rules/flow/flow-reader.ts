@@ -1,6 +1,6 @@
 import { findSpelling } from '../../../config/similar-names.js';
-import type { Retry } from '../../../core/time/backoff.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import type { Retry } from '../../../base/time/backoff.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import type { RuleStep, RuleSteps } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { describe } from '../fields/yaml-nodes.js';

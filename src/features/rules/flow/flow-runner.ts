@@ -1,6 +1,6 @@
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../core/errors.js';
-import { isThenable } from '../../../core/thenable.js';
-import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../base/errors.js';
+import { isThenable } from '../../../base/thenable.js';
+import { type Retry, retryDelayMs } from '../../../base/time/backoff.js';
 import { findMissingField } from '../../../expression/missing-fields.js';
 import type { StepReport } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { isLongInteger } from '../../../core/parse-json.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isLongInteger } from '../../../base/parse-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { type OpenWindow, valueBytesMax, weigh } from './key-state.js';
 

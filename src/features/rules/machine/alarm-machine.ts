@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { findBusTenant, findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /** Fewer failures in a row may be chance. */
 const failuresMin = 3;

@@ -1,5 +1,5 @@
-import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { KeyState, OpenWindow } from './key-state.js';
 

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { TimerQueue } from '../../../core/time/timer-queue.js';
+import { must } from '../../../base/assert.js';
+import { TimerQueue } from '../../../base/time/timer-queue.js';
 
 /** Deadlines are rounded up to this, so that keys share their entries. */
 const tickMs = 50;

@@ -1,9 +1,9 @@
 import type { DeviceSet } from '../../../cluster/access/scope.js';
 import { duration, fields } from '../../../config/kinds.js';
-import { textToTime } from '../../../core/date-text.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { textToTime } from '../../../base/date-text.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
 import { flag, optional, required, whole } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';

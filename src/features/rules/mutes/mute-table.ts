@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import type { Mute } from '../api/rule-state.js';
 import type { KeyState } from '../machine/key-state.js';

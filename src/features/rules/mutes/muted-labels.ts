@@ -1,8 +1,8 @@
 import { type Labels, selects } from '../../../cluster/access/scope.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { readField } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { readField } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachSelected, findStateName } from '../../devices/api/device-facts.js';
 

@@ -1,7 +1,7 @@
 import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { Mute, MuteTarget } from '../api/rule-state.js';
 import { findText } from '../state/alarm-requests.js';

@@ -1,8 +1,8 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { WindowLimit } from '../../../core/time/rate-limit.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { WindowLimit } from '../../../base/time/rate-limit.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { TenantQuota } from './tenant-quota.js';
 

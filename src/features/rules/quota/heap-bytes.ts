@@ -1,4 +1,4 @@
-import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { RuleMessage } from '../api.js';
 
 /** The message itself, its headers and captures, and the entries of the queues and promises that hold it. */

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { type Live, LiveList } from '../../../core/collections/live-list.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Live, LiveList } from '../../../base/collections/live-list.js';
 import type { TenantQuota } from './tenant-quota.js';
 
 /** The open events of all rules of a tenant. More than a healthy load has. */

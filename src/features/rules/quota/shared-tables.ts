@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { hashText } from '../../../core/hash.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { hashText } from '../../../base/hash.js';
 
 /** A table that may forget keys. */
 export type SharedTable<Value> = Pick<BoundedMap<string, Value>, 'get' | 'has' | 'set' | 'delete'>;

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import type { KeyTimes } from '../../../core/time/rate-limit.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import type { KeyTimes } from '../../../base/time/rate-limit.js';
 import type { RuleContext } from '../api.js';
 import { TenantQuota } from './tenant-quota.js';
 

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { perClock } from '../../../core/time/per-clock.js';
-import { TurnBudget } from '../../../core/time/turn-budget.js';
+import type { Clock } from '../../../base/clock.js';
+import { perClock } from '../../../base/time/per-clock.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
 
 /** A stream, bridge or server that takes nothing for this long does not wait for a failover. */
 export const stuckAfterMs = 10_000;

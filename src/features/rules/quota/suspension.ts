@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
 
 /** Says whether the tenant of some rules is suspended. Its rules then pause, and their outputs and steps wait. */
 export class Suspension {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Budget } from '../../../expression/budget.js';
 import { SharedTables } from './shared-tables.js';
 import { Suspension } from './suspension.js';

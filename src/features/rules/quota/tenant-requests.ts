@@ -1,10 +1,10 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import { type Live, LiveList } from '../../../core/collections/live-list.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { perClock } from '../../../core/time/per-clock.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Live, LiveList } from '../../../base/collections/live-list.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { perClock } from '../../../base/time/per-clock.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
 import { awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
 

@@ -1,4 +1,4 @@
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { Alarm, AlarmDelivery, AlarmPage } from '../api/rule-state.js';

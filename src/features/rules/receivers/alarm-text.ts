@@ -1,9 +1,9 @@
 import { findValueDevice } from '../../../cluster/access/alarm-device.js';
-import { timeToText } from '../../../core/date-text.js';
-import { readField } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
-import { toJson } from '../../../core/plain-json.js';
-import { utf8Length } from '../../../core/text.js';
+import { timeToText } from '../../../base/date-text.js';
+import { readField } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
+import { toJson } from '../../../base/plain-json.js';
+import { utf8Length } from '../../../base/text.js';
 import { addsToReason, findReasonText, findValueText } from '../api/alarm-value.js';
 import type { Alarm } from '../api/rule-state.js';
 import { rankOf } from './machine/alarm-rank.js';

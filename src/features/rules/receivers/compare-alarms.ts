@@ -1,4 +1,4 @@
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { Alarm } from '../api/rule-state.js';

@@ -1,5 +1,5 @@
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import type { Placement } from '../../../state/placement/api.js';

@@ -1,7 +1,7 @@
 import { call } from '../../../cluster/rpc/contract.js';
 import { fields } from '../../../config/kinds.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findOwnName } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findOwnName } from '../../../base/tenant-names.js';
 import { defineCommand, defineGroup } from '../../../host/commands/command.js';
 import { nodesOf } from '../../../host/operations/ask-nodes.js';
 import { required } from '../../../host/operations/inputs.js';

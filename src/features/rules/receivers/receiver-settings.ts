@@ -1,7 +1,7 @@
 import type { Resolved } from '../../../config/field.js';
 import { readDocument } from '../../../config/read.js';
 import type { LateSecret } from '../../../config/secret-text.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { selectsNodes } from '../../../state/resources/api/open-document.js';
 import type { TenantReach } from '../fields/file-field.js';

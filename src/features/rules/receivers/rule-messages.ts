@@ -1,7 +1,7 @@
-import { must } from '../../../core/assert.js';
-import { ClusterError, withoutCode } from '../../../core/errors.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
-import { utf8Length } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError, withoutCode } from '../../../base/errors.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { utf8Length } from '../../../base/text.js';
 import type { Alarm } from '../api/rule-state.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { RuleMonitor } from '../rule-monitor.js';

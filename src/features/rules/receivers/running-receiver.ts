@@ -1,11 +1,11 @@
 import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { CancelSource, type CancelToken } from '../../../core/cancel.js';
-import { ClusterError, withoutCode } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { Alarm as Timer } from '../../../core/time/alarm.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
+import { ClusterError, withoutCode } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { Alarm as Timer } from '../../../base/time/alarm.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';

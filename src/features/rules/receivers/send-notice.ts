@@ -1,11 +1,11 @@
 import type { LateSecret } from '../../../config/secret-text.js';
-import { must } from '../../../core/assert.js';
-import { bytesToBase64 } from '../../../core/base64.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { toJson } from '../../../core/plain-json.js';
-import type { Secrets } from '../../../core/secrets.js';
-import { textToBytes } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { bytesToBase64 } from '../../../base/base64.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { toJson } from '../../../base/plain-json.js';
+import type { Secrets } from '../../../base/secrets.js';
+import { textToBytes } from '../../../base/text.js';
 import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
 import type { HttpAnswer, RuleServices } from '../api/rule-services.js';
 import type { Alarm } from '../api/rule-state.js';

@@ -1,7 +1,7 @@
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import { must } from '../../../core/assert.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
+import { must } from '../../../base/assert.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
 import type { WorkMeter } from '../../../expression/work-meter.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';

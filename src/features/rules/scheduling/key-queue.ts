@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import type { Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { endTurnWith, type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import type { Clock } from '../../../base/clock.js';
+import { endTurnWith, type Sliced, SliceQueue } from '../../../base/time/slices.js';
 
 /** Reads records of about this size, and returns what it has read. It MUST NOT throw. */
 type Load = (bytesMax: number) => number;

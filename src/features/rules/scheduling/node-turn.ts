@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { endTurnWith, SliceQueue } from '../../../core/time/slices.js';
+import type { Clock } from '../../../base/clock.js';
+import { endTurnWith, SliceQueue } from '../../../base/time/slices.js';
 import { LoadQueue } from './load-queue.js';
 
 /** The steps that the rules of the operator may take together in one turn of the event loop, before their work pauses. */

@@ -1,5 +1,5 @@
-import { isData } from '../../../core/data.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { isData } from '../../../base/data.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { findKnownBytes, isHeavy, rememberBytes } from '../../../io/codec/known-bytes.js';
 import { packPlainInSlices } from '../../../io/codec/sliced-writer.js';
 import { ValueSnapshot } from '../../../io/codec/value-snapshot.js';

@@ -1,7 +1,7 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { endTurnWith, type Sliced } from '../../../core/time/slices.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { endTurnWith, type Sliced } from '../../../base/time/slices.js';
 import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/work-meter.js';
 import { NodeTurn, turnSteps } from './node-turn.js';
 import { packResult } from './pack-result.js';

@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { withoutCode, ClusterError } from '../../../core/errors.js';
-import { findAccountValueHeapMax } from '../../../core/limits.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { withoutCode, ClusterError } from '../../../base/errors.js';
+import { findAccountValueHeapMax } from '../../../base/limits.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { NodeTurn } from './node-turn.js';

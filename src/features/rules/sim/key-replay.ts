@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { KeyState } from '../machine/key-state.js';
 import { mergeAlarms, needsPast } from '../machine/merge-state.js';
 import { RuleMachine } from '../machine/rule-machine.js';

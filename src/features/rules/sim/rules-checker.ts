@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import { KeyReplay } from './key-replay.js';
 import {

@@ -1,9 +1,9 @@
 import { RsocketLink } from '../../../cluster/link/rsocket-link.js';
-import { must } from '../../../core/assert.js';
-import { toMonotonicMs } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
-import { findRandom, type Random } from '../../../core/random.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { must } from '../../../base/assert.js';
+import { toMonotonicMs } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import { findRandom, type Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { RuleRunner } from '../rule-runner.js';
 import { stateKeyOf } from '../state/alarm-topic.js';

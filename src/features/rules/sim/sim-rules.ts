@@ -1,5 +1,5 @@
-import { assert, must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
+import { assert, must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
 import { compileRules } from '../rule-compiler.js';
 import { faultsToError } from '../rule-fault.js';
 import type { CompiledRule } from '../rule-reader.js';

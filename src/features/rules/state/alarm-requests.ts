@@ -1,7 +1,7 @@
 import { userHeader } from '../../../cluster/access/system-names.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { Alarm, AlarmRequest } from '../api/rule-state.js';
 
 const byLengthMax = 256;

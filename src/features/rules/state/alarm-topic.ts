@@ -1,6 +1,6 @@
-import { topicSegment } from '../../../core/topic.js';
+import { topicSegment } from '../../../base/topic.js';
 import type { RuleValue } from '../api.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import { toOwnName } from '../../../base/tenant-names.js';
 
 /** The key that `each` gave. */
 export const stateKeyOf: RuleValue<string> = (message) => String(message.variables?.['key']);

@@ -1,7 +1,7 @@
 import { scopedHeader } from '../../../cluster/access/system-names.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { toOwnName } from '../../../core/tenant-names.js';
-import { segmentToText } from '../../../core/topic.js';
+import { toOwnName } from '../../../base/tenant-names.js';
+import { segmentToText } from '../../../base/topic.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
 import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
 import type { KeyedRule } from './keyed-rule.js';

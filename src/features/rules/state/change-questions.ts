@@ -1,5 +1,5 @@
-import { BytePool } from '../../../core/byte-pool.js';
-import { Pending } from '../../../core/pending.js';
+import { BytePool } from '../../../base/byte-pool.js';
+import { Pending } from '../../../base/pending.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { QuietOutcome } from './dry-run.js';

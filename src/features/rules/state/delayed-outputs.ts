@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { outputMark } from './rule-role.js';

@@ -1,7 +1,7 @@
-import { ByteWriter, sameBytes } from '../../../core/bytes.js';
+import { ByteWriter, sameBytes } from '../../../base/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { orderHeader } from '../../../core/report-order.js';
-import { readField } from '../../../core/errors.js';
+import { orderHeader } from '../../../base/report-order.js';
+import { readField } from '../../../base/errors.js';
 import { findMissingField } from '../../../expression/missing-fields.js';
 import { findReading } from '../machine/device-clock.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';

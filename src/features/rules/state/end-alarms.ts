@@ -1,5 +1,5 @@
-import { countSteps, finishWithPauses, type Sliced } from '../../../core/time/slices.js';
-import { nextTurn } from '../../../core/time/waiting.js';
+import { countSteps, finishWithPauses, type Sliced } from '../../../base/time/slices.js';
+import { nextTurn } from '../../../base/time/waiting.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { RuleRunnerDeps } from '../runner-options.js';

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Pending } from '../../../core/pending.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Pending } from '../../../base/pending.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';

@@ -1,5 +1,5 @@
-import { ByteWriter, emptyBytes, sameBytes } from '../../../core/bytes.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
+import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
 import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
 import { KeyState, valueBytesMax } from '../machine/key-state.js';
 import { mergeSides } from '../machine/merge-state.js';
@@ -16,7 +16,7 @@ import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
 import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 
 /** What the store needs. */
 export interface KeyStoreDeps {

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { toHeapBytes } from '../../../core/heap-bytes.js';
-import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
 import { keyCostBytes } from '../scheduling/load-queue.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';

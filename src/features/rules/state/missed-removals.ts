@@ -1,6 +1,6 @@
-import type { CancelTimer, Clock } from '../../../core/clock.js';
-import { every } from '../../../core/time/every.js';
-import type { Logger } from '../../../core/logger.js';
+import type { CancelTimer, Clock } from '../../../base/clock.js';
+import { every } from '../../../base/time/every.js';
+import type { Logger } from '../../../base/logger.js';
 import type { KeyedRule } from './keyed-rule.js';
 import type { RemovedDevice, RemovedDevices } from './removed-devices.js';
 import type { FindRemovals } from './rule-host.js';

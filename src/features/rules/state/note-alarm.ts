@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';

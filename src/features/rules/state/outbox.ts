@@ -1,8 +1,8 @@
-import { must } from '../../../core/assert.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { endTurnWith } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { endTurnWith } from '../../../base/time/slices.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';

@@ -1,4 +1,4 @@
-import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { OwnedSlot } from './owned-slot.js';
 

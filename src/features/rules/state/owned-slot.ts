@@ -1,5 +1,5 @@
-import { type Live, LiveList } from '../../../core/collections/live-list.js';
-import { SmallMap } from '../../../core/collections/small-map.js';
+import { type Live, LiveList } from '../../../base/collections/live-list.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { SlotChange } from './rule-role.js';

@@ -1,4 +1,4 @@
-import { hasFields, mergeByPath } from '../../../core/value-paths.js';
+import { hasFields, mergeByPath } from '../../../base/value-paths.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -6,8 +6,8 @@ import {
   type TopicPattern,
   topicSegment,
   topicToSegments,
-} from '../../../core/topic.js';
-import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+} from '../../../base/topic.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { findName } from '../../devices/api/device-names.js';
 import { findTopicDevice } from '../facts/fact-names.js';
 import { findEventTenant } from '../machine/alarm-machine.js';

@@ -1,8 +1,8 @@
 import type { DeviceInfo } from '../../devices/api.js';
-import type { OrderedValues } from '../../../core/report-order.js';
+import type { OrderedValues } from '../../../base/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { isWellFormed } from '../../../core/text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isWellFormed } from '../../../base/text.js';
 import { recordVersion } from '../machine/key-record.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.js';

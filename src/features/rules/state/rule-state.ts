@@ -1,9 +1,9 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { endsInTime } from '../../../core/time/waiting.js';
-import { findOrder, type ReportOrder } from '../../../core/report-order.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { endsInTime } from '../../../base/time/waiting.js';
+import { findOrder, type ReportOrder } from '../../../base/report-order.js';
 import { reportEnd } from '../facts/fact-names.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';

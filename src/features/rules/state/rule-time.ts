@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../../core/clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.js';
 
 /** A smaller step of the wall clock is not followed. */
 const stepMsMin = 100;

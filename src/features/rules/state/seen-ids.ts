@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { doubtMs } from '../../../core/time/cautious-time.js';
+import type { Clock } from '../../../base/clock.js';
+import { doubtMs } from '../../../base/time/cautious-time.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';

@@ -1,6 +1,6 @@
-import { readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import { toJson } from '../../../core/plain-json.js';
+import { readField } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { RuleContext, RuleMessage } from '../api.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import { singleKey } from '../machine/rule-plan.js';

@@ -1,6 +1,6 @@
 import type { Resolved } from '../../../config/field.js';
 import { commandTopic } from '../../devices/api/device-topic.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { CommandDelivery, CommandOutcome } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { KeyLimit, type KeyTimes } from '../../../core/time/rate-limit.js';
+import type { Clock } from '../../../base/clock.js';
+import { KeyLimit, type KeyTimes } from '../../../base/time/rate-limit.js';
 import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';

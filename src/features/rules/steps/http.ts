@@ -1,8 +1,8 @@
 import { expectedOf } from '../../../config/faults.js';
 import type { Shape } from '../../../config/field.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { toJson } from '../../../core/plain-json.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toJson } from '../../../base/plain-json.js';
 import { writeAnswerJson } from '../../../io/codec/json-writer.js';
 import type { HttpAnswer } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';

@@ -1,5 +1,5 @@
-import { type ClusterError, readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
+import { type ClusterError, readField } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
 import type { RuleContext, RuleMessage } from '../api.js';
 
 /** Sends a stored text, with `to` only to those addresses of its mail. Resolves with 0, or with the time after which the limit of the step may be open. */

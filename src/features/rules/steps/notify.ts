@@ -1,6 +1,6 @@
 import { expectedOf } from '../../../config/faults.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { toJson } from '../../../core/plain-json.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { toJson } from '../../../base/plain-json.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
 import { checkServer, secretMark, toOutline } from '../fields/read-secret.js';

@@ -1,5 +1,5 @@
-import { hashText } from '../../../core/hash.js';
-import type { KeyTimes } from '../../../core/time/rate-limit.js';
+import { hashText } from '../../../base/hash.js';
+import type { KeyTimes } from '../../../base/time/rate-limit.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleContext } from '../api.js';
 import { createTimes } from '../quota/shared-times.js';

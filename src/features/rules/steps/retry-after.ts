@@ -1,5 +1,5 @@
-import { textToTime } from '../../../core/date-text.js';
-import { readField } from '../../../core/errors.js';
+import { textToTime } from '../../../base/date-text.js';
+import { readField } from '../../../base/errors.js';
 import type { HttpAnswer } from '../api/rule-services.js';
 
 /** A wrong header must not silence an address for days. */

@@ -1,5 +1,5 @@
 import type { Resolved } from '../../../config/field.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { setFields } from '../options.js';

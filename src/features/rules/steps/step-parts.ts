@@ -1,6 +1,6 @@
 import type { Draft } from '../../../cluster/bus/hooks.js';
-import { ClusterError, type ErrorCode, readField } from '../../../core/errors.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import { ClusterError, type ErrorCode, readField } from '../../../base/errors.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
 import { KeptOutputs } from '../kept-outputs.js';

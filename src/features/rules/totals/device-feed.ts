@@ -1,7 +1,7 @@
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { readField } from '../../../core/errors.js';
-import { toClusterName } from '../../../core/tenant-names.js';
+import { readField } from '../../../base/errors.js';
+import { toClusterName } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { eachSelected, findStateName, readLatest } from '../../devices/api/device-facts.js';

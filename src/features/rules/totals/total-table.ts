@@ -1,11 +1,11 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { isLongInteger } from '../../../core/parse-json.js';
-import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../core/tenant-names.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { isLongInteger } from '../../../base/parse-json.js';
+import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../base/tenant-names.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
 import { findGoodValues } from '../../devices/api/device-facts.js';
 import { findLabel } from '../../devices/api/device-names.js';
-import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
+import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 

@@ -1,7 +1,7 @@
 import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
-import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { type Alarm, alarmSeverities } from '../api/rule-state.js';
 import type { AlarmSpan, PastAlarm, PastRun } from './past-answers.js';
 

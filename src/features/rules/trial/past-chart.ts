@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { readField } from '../../../base/errors.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { PastAlarms } from './past-alarms.js';

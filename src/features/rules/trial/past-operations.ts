@@ -1,5 +1,5 @@
 import { duration, fields, list } from '../../../config/kinds.js';
-import { toClusterName } from '../../../core/tenant-names.js';
+import { toClusterName } from '../../../base/tenant-names.js';
 import { defineCommand } from '../../../host/commands/command.js';
 import { anyText, flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
 import type { RightHolder } from '../../../host/operations/operation-request.js';

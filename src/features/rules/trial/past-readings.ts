@@ -1,7 +1,7 @@
 import { toClusterTopic } from '../../../cluster/access/tenant-bus.js';
-import type { CancelToken } from '../../../core/cancel.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { toOwnText } from '../../../core/tenant-names.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { toOwnText } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { ask } from '../../../host/operations/ask-nodes.js';
 import type { HistoryPoint } from '../../history/api.js';

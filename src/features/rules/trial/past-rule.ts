@@ -1,9 +1,9 @@
 import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { toLiveBytes } from '../../../core/heap-bytes.js';
-import { silentLogger } from '../../../core/logger.js';
-import type { Sliced } from '../../../core/time/slices.js';
-import { TimerQueue } from '../../../core/time/timer-queue.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { silentLogger } from '../../../base/logger.js';
+import type { Sliced } from '../../../base/time/slices.js';
+import { TimerQueue } from '../../../base/time/timer-queue.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import type { RuleMessage } from '../api.js';
 import { createJudge, type JudgeEvent } from '../event-judge.js';

@@ -1,6 +1,6 @@
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { defineWire } from '../../../host/operations/wire.js';
 import { rulesService } from '../cluster/service-name.js';
 import type { PastRequest, PastResult } from './past-answers.js';

@@ -1,7 +1,7 @@
-import type { CancelToken } from '../../../core/cancel.js';
-import { errorText } from '../../../core/errors.js';
-import { silentLogger } from '../../../core/logger.js';
-import { finishWithPauses } from '../../../core/time/slices.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { errorText } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
 import { findHint } from '../check/rule-hints.js';
 import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';

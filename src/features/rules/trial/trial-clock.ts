@@ -6,7 +6,7 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../../core/clock.js';
+} from '../../../base/clock.js';
 
 /** A clock that jumps from timer to timer. A rule has one timer for all its keys, so a sorted list is enough. */
 export class TrialClock implements Clock {

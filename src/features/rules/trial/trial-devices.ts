@@ -1,8 +1,8 @@
 import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { silentLogger } from '../../../core/logger.js';
-import { hasFields } from '../../../core/value-paths.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import { hasFields } from '../../../base/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';

@@ -1,6 +1,6 @@
-import { base64ToBytes } from '../../../core/base64.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { normalizeTopic } from '../../../core/topic.js';
+import { base64ToBytes } from '../../../base/base64.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { normalizeTopic } from '../../../base/topic.js';
 import type { TrialEvent } from '../rule-view.js';
 
 /** The year 9999. */

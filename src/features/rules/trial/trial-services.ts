@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import { commandTopic } from '../../devices/api/device-topic.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 import { selectedValue } from '../steps/step-parts.js';
 import type { RuleServices, StepReport } from '../api/rule-services.js';

@@ -1,4 +1,4 @@
-import { SmallMap } from '../../../core/collections/small-map.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
 
 type Value = object | string | number;
 

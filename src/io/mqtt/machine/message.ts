@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { MessageProperties, Qos } from './packets.js';
 
 /** What a message is made of. */

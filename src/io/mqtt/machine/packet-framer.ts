@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import { LargePacket } from './large-packet.js';
 
 /** What the receiver of a packet wants: `more` packets, to `wait` until `proceed`, or to `stop` for good. */

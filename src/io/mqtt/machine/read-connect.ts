@@ -1,4 +1,4 @@
-import type { ByteReader } from '../../../core/bytes.js';
+import type { ByteReader } from '../../../base/bytes.js';
 import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.js';
 import { isComplete, isIntact, openBody, readBinary, readText } from './read-fields.js';
 import type { PacketFault } from './read-packet.js';

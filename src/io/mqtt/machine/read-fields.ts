@@ -1,6 +1,6 @@
-import { ByteReader, emptyBytes } from '../../../core/bytes.js';
-import { hashBytes } from '../../../core/hash.js';
-import { bytesToText, createTextDecoder } from '../../../core/text.js';
+import { ByteReader, emptyBytes } from '../../../base/bytes.js';
+import { hashBytes } from '../../../base/hash.js';
+import { bytesToText, createTextDecoder } from '../../../base/text.js';
 
 const decoder = createTextDecoder('utf-8');
 

@@ -1,4 +1,4 @@
-import { type ByteReader, emptyBytes } from '../../../core/bytes.js';
+import { type ByteReader, emptyBytes } from '../../../base/bytes.js';
 import {
   type AcknowledgePacket,
   type ClientPacket,

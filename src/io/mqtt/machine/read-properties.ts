@@ -1,4 +1,4 @@
-import type { ByteReader } from '../../../core/bytes.js';
+import type { ByteReader } from '../../../base/bytes.js';
 import { noProperties, type Properties, type UserProperty } from './packets.js';
 import { isIntact, isLenient, readBinary, readText, readVariable } from './read-fields.js';
 

@@ -1,4 +1,4 @@
-import { findTenant, isTenantMqttTopic, toClusterName } from '../../../core/tenant-names.js';
+import { findTenant, isTenantMqttTopic, toClusterName } from '../../../base/tenant-names.js';
 
 /** Most levels of a topic or filter. It is also the limit of bus topics, one of which is for the prefix `/mqtt`. */
 export const topicLevelsMax = 31;

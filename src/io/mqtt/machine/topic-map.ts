@@ -1,6 +1,6 @@
-import { topicLengthMax, topicSegmentsMax } from '../../../core/limits.js';
-import { segmentToText, topicSegment } from '../../../core/topic.js';
-import { isTenantMqttTopic, mqttTenantsRoot } from '../../../core/tenant-names.js';
+import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
+import { segmentToText, topicSegment } from '../../../base/topic.js';
+import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.js';
 
 /**
  * The bus topic of an MQTT topic: `a/b` is `/mqtt/a/b`. Characters that have a meaning in bus topics, and empty levels, are escaped, so that every topic has one

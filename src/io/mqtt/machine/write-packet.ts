@@ -1,5 +1,5 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import { textInto } from '../../../core/text.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import { textInto } from '../../../base/text.js';
 import type { MqttLevel, Properties } from './packets.js';
 import { findReturnCode } from './reason-codes.js';
 

@@ -1,5 +1,5 @@
-import { ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import { textInto, utf8Length } from '../../../core/text.js';
+import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import { textInto, utf8Length } from '../../../base/text.js';
 import type { Message } from './message.js';
 import type { MqttLevel, Properties, Qos } from './packets.js';
 import { putVariable, variableLength, writeProperties } from './write-packet.js';

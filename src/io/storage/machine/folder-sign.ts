@@ -1,5 +1,5 @@
-import { readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
+import { readField } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
 
 /** What a data folder says about itself. */
 export interface FolderSign {

@@ -1,6 +1,6 @@
-import { invariant, must } from '../../../core/assert.js';
-import { ClusterError, type ErrorCode } from '../../../core/errors.js';
-import { lagMsMax } from '../../../core/time/clock-check.js';
+import { invariant, must } from '../../../base/assert.js';
+import { ClusterError, type ErrorCode } from '../../../base/errors.js';
+import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { Durability, LogRecord, NewBatch } from '../log.js';
 import { batchHeaderBytes, type Checksum } from './layout.js';
 import { PendingBatch } from './pending-batch.js';

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 
 /** For a longer write, a call of the system costs less than the copy. */
 const writeBytesMax = 0x1_0000;

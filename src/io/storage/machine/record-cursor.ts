@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../../core/bytes.js';
-import { bytesToText, sliceToText } from '../../../core/text.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import { bytesToText, sliceToText } from '../../../base/text.js';
 import type { RecordBatch } from '../log.js';
 import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
 

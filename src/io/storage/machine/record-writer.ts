@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { textToBytes } from '../../../core/text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { textToBytes } from '../../../base/text.js';
 import type { LogRecord, NewBatch } from '../log.js';
 
 /** Bytes of a record before its topic. */

@@ -1,4 +1,4 @@
-import { lagMsMax } from '../../../core/time/clock-check.js';
+import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
 /** What retention needs to know of a segment. */

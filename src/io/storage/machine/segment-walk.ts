@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import {
   alignedAt,
   BatchHeader,

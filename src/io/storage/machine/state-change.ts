@@ -1,4 +1,4 @@
-import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 
 /**
  * The value of a record in a state log: changes one after the other, each a kind (0 delete, 1 put), the table, the key and, for a put, the value. Table, key and

@@ -1,4 +1,4 @@
-import { must } from '../../../core/assert.js';
+import { must } from '../../../base/assert.js';
 import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.js';
 import { type SegmentFile, segmentName } from './segments.js';
 

@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 import type { SimDisk } from './sim-disk.js';
 
 /** Faults of a disk that last until their repair, while its process goes on. */

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
-import { ClusterError } from '../../../core/errors.js';
-import { silentLogger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import { ClusterError } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import { RecordCursor } from '../machine/record-cursor.js';
 import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../log.js';
 import type { StateStore } from '../state-store.js';

@@ -1,7 +1,7 @@
-import { must } from '../../../core/assert.js';
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Random } from '../../../core/random.js';
+import { must } from '../../../base/assert.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
 import { SimFile, type SurvivalMode } from './sim-file.js';
 
 /** What can go wrong with a simulated disk; each in percent of the calls. */

@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 
 /** How much of what was not synced a power failure leaves. */
 export type SurvivalMode = 'nothing' | 'everything' | 'beginning' | 'some';

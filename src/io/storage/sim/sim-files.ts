@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../files.js';
 import type { SimDisk } from './sim-disk.js';
 import { SimFile } from './sim-file.js';

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { SequenceRange } from '../machine/recovery.js';
 
 /** What a state store remembers of its damage, because the evidence goes when the log is cut or cleaned. */

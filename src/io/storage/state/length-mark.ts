@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import type { Logger } from '../../../core/logger.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Files } from '../files.js';
 import type { Log } from '../log.js';
 import { readWindow } from '../read-window.js';

@@ -1,7 +1,7 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import type { Logger } from '../../../core/logger.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import type { Logger } from '../../../base/logger.js';
 import { RecordCursor } from '../machine/record-cursor.js';
 import type { SequenceRange } from '../machine/recovery.js';
 import { readChanges, writeChange } from '../machine/state-change.js';

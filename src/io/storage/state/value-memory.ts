@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { emptyBytes } from '../../../core/bytes.js';
+import { must } from '../../../base/assert.js';
+import { emptyBytes } from '../../../base/bytes.js';
 
 /** A value in memory: a part of a block that it shares with others. A view for each value would take twice the memory. */
 export interface StoredValue {

@@ -1,7 +1,7 @@
-import { findAddress } from '../../../core/address.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import { atGrid } from '../../../core/time/grid.js';
+import { findAddress } from '../../../base/address.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { atGrid } from '../../../base/time/grid.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';

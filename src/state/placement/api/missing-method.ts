@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 
 /** The answer of an owner whose version of a role lacks a method. See `PlacementRole.methods`. */
 export function missingMethodError(method: string, text: string): ClusterError {

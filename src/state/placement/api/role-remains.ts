@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';

@@ -1,8 +1,8 @@
 import type { SharedTable } from '../../../cluster/table/api.js';
-import { emptyBytes } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import type { NodeId } from '../../../core/ids.js';
-import { waitFor, waitUntil } from '../../../core/time/waiting.js';
+import { emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import type { NodeId } from '../../../base/ids.js';
+import { waitFor, waitUntil } from '../../../base/time/waiting.js';
 import { readRoleRow, roleKey, successorKey } from '../placement-rows.js';
 
 const roundTripMsMax = 1000;

@@ -1,4 +1,4 @@
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { type DataOwners, dataOwnersOf } from '../../../host/data-owners.js';
 import { perNode } from '../../../host/host-of.js';
 import type { StateStore, StateTable } from '../../../io/storage/state-store.js';

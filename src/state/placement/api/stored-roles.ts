@@ -1,5 +1,5 @@
 import type { SharedTable } from '../../../cluster/table/api.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { roleKey } from '../placement-rows.js';
 

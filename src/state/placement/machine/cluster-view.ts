@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { NodeId } from '../../../core/ids.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { NodeId } from '../../../base/ids.js';
 import { replicaLeaseMs } from './replica-leases.js';
 import { doubtMs, leaseMs } from './lease.js';
 import type { Term } from './term.js';

@@ -1,4 +1,4 @@
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import { confirmChanges, confirmWhenStored, hasAll, isApart, isComplete, isListed } from './confirmations.js';
 import { type History, noHistory } from './history.js';
 import { completes } from './partial-terms.js';

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 
 /** What a node can find wrong with itself while it still works. */
 export type DegradationCause = 'slow-disk' | 'cut-off';

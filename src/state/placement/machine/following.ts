@@ -1,4 +1,4 @@
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';

@@ -1,4 +1,4 @@
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import { hasAll, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Handover, Ownership, SlotState } from './slot-state.js';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../core/ids.js';
+import type { NodeId } from '../../../base/ids.js';
 import { compareTerms, type Term, type Version } from './term.js';
 
 /** One term of a history, and the last of its changes that is contained. */

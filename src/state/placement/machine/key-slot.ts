@@ -1,4 +1,4 @@
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 
 /** The slot of a key. Every node must compute the same, so this never changes. `slots` is a power of two. */
 export function keyToSlot(key: string, slots: number): number {

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
  * The lease of a node. Another node confirms that it still sees this one; for half a second from the moment of the question nobody else can become the

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { SlotEnd } from '../folder-contract.js';
 import type { Source } from './slot-sources.js';
 

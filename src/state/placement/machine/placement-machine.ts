@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { NodeId } from '../../../core/ids.js';
-import { RateLimit } from '../../../core/time/rate-limit.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { NodeId } from '../../../base/ids.js';
+import { RateLimit } from '../../../base/time/rate-limit.js';
 import { ClusterView } from './cluster-view.js';
 import { noHistory } from './history.js';
 import { ReplicaLeases } from './replica-leases.js';

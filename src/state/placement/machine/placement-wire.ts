@@ -21,8 +21,8 @@
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
  */
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { nodeNameBytesMax } from '../../../core/limits.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { nodeNameBytesMax } from '../../../base/limits.js';
 import { History, type HistoryEntry, historyTermsMax } from './history.js';
 import type { KeyChange, NodeMessage, RecordsMessage, SlotMessage } from './placement-messages.js';
 import type { StoredRecord } from './record-memory.js';

@@ -1,5 +1,5 @@
-import { addHash, hashText } from '../../../core/hash.js';
-import { findOnlyZone, spreadOverZones } from '../../../core/zone-spread.js';
+import { addHash, hashText } from '../../../base/hash.js';
+import { findOnlyZone, spreadOverZones } from '../../../base/zone-spread.js';
 
 /** A node that can own slots of a role. */
 export interface Candidate {

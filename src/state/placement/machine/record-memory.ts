@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import type { Term, Version } from './term.js';
 
 /** A record with the change that wrote it. */

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 interface ReplicaLease {
   /** The last question that the node answered, and when it was sent. */

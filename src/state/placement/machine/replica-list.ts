@@ -1,4 +1,4 @@
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import { hasAll, isApart, isComing, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';

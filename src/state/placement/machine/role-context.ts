@@ -1,5 +1,5 @@
-import { invariant } from '../../../core/assert.js';
-import { after, type MonotonicMs } from '../../../core/clock.js';
+import { invariant } from '../../../base/assert.js';
+import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { ClusterView } from './cluster-view.js';
 import type { ReplicaLeases } from './replica-leases.js';
 import type { Lease } from './lease.js';

@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { RateLimit } from '../../../core/time/rate-limit.js';
+import { must } from '../../../base/assert.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { RateLimit } from '../../../base/time/rate-limit.js';
 import { BackgroundMoves } from './background-moves.js';
 import { confirmChanges, isComplete } from './confirmations.js';
 import { Copies } from './copies.js';

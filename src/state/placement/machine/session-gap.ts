@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 
 /** The longest time for which an owner without a session keeps its slots. After that, their modules hear that they have stopped. */
 export const sessionGapMsMax = 30_000;

@@ -1,5 +1,5 @@
-import { must } from '../../../core/assert.js';
-import { addHash } from '../../../core/hash.js';
+import { must } from '../../../base/assert.js';
+import { addHash } from '../../../base/hash.js';
 import { type History, noHistory } from './history.js';
 import type { PackedRecord, RecordMemory } from './record-memory.js';
 import type { Term } from './term.js';

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { replicaLeaseMs } from './replica-leases.js';
 
 /** A role with up to this many slots is not throttled: all of them together are little work. */

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { History } from './history.js';
 import type { Term } from './term.js';
 

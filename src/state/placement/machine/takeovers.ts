@@ -1,5 +1,5 @@
-import { invariant } from '../../../core/assert.js';
-import type { MonotonicMs } from '../../../core/clock.js';
+import { invariant } from '../../../base/assert.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import { findAwaitedReplicas } from './awaited-replicas.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';

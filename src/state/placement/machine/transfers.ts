@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../core/clock.js';
-import type { RateLimit } from '../../../core/time/rate-limit.js';
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { RateLimit } from '../../../base/time/rate-limit.js';
 import type { History } from './history.js';
 import type { StoredRecord } from './record-memory.js';
 import type { RoleContext } from './role-context.js';

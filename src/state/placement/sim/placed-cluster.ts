@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import { pickRandom, type Random } from '../../../core/random.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { must } from '../../../base/assert.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement, RoleInfo } from '../api.js';
 import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';

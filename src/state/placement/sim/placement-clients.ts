@@ -1,7 +1,7 @@
-import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { findRandom } from '../../../core/random.js';
-import { textToBytes } from '../../../core/text.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findRandom } from '../../../base/random.js';
+import { textToBytes } from '../../../base/text.js';
 import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.js';
 
 /** Programs on all nodes that read, change and delete records, and tell the checker what they get. */

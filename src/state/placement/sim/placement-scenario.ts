@@ -1,4 +1,4 @@
-import { findRandom } from '../../../core/random.js';
+import { findRandom } from '../../../base/random.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type ClusterKind, PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';

@@ -1,4 +1,4 @@
-import { findRandom } from '../../../core/random.js';
+import { findRandom } from '../../../base/random.js';
 import { type PlacedCluster, sessionMs } from './placed-cluster.js';
 import type { PlacementClients } from './placement-clients.js';
 

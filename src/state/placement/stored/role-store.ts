@@ -1,8 +1,8 @@
-import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Logger } from '../../../core/logger.js';
-import { endTurnWith } from '../../../core/time/slices.js';
-import { nextTurn, sleep } from '../../../core/time/waiting.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { endTurnWith } from '../../../base/time/slices.js';
+import { nextTurn, sleep } from '../../../base/time/waiting.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';

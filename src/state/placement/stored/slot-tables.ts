@@ -1,4 +1,4 @@
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { damagedHistory } from '../machine/history.js';
 import type { PackedRecord, RecordMemory, StoredRecord } from '../machine/record-memory.js';
 import type { RoleContext } from '../machine/role-context.js';

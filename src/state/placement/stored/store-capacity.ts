@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { FaultLog } from '../../../core/fault-log.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { FaultLog } from '../../../base/fault-log.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { RoleContext } from '../machine/role-context.js';

@@ -1,8 +1,8 @@
 /** How a role lies in the state store. `docs/reference/formats.md` describes the tables. */
-import { BytePool } from '../../../core/byte-pool.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
-import { nodeNameBytesMax } from '../../../core/limits.js';
+import { BytePool } from '../../../base/byte-pool.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { nodeNameBytesMax } from '../../../base/limits.js';
 import { headTableOf } from '../api/stored-roles.js';
 import type { History } from '../machine/history.js';
 import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.js';

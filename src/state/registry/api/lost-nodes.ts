@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Registry } from '../api.js';
 
 /** An operator declares a node lost for good with a key `/lost/NAME` below this path. The node removes it when it joins again. */

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/clock.js';
-import type { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import type { Logger } from '../../../core/logger.js';
+import type { Clock } from '../../../base/clock.js';
+import type { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
 
 /** A key of the registry with its value. */
 export interface RegistryEntry {

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger, checkOptionNames, describeGiven } from '../../../core/option-checks.js';
-import { isWellFormed, utf8Length } from '../../../core/text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger, checkOptionNames, describeGiven } from '../../../base/option-checks.js';
+import { isWellFormed, utf8Length } from '../../../base/text.js';
 import type { RegistryCommit, RegistryWrite } from './registry-backend.js';
 
 const pathBytesMax = 700;

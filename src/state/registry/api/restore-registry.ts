@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import { applyAll, logOf, readVoter, replaceVoter } from '../embedded/open-voter.js';
 import type { VoterData } from '../embedded/voter-records.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import type { Logger } from '../../../core/logger.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
 import type { RegistryBackend } from '../api/registry-backend.js';
 
 /** What the parts of a `RegistryClient` share. */

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { Registry } from '../api.js';
 

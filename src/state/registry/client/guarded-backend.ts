@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { within } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
 import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
 import { checkCommit, checkPath, checkRoot } from '../api/registry-checks.js';
 

@@ -1,7 +1,7 @@
 import { Subscription } from 'rxjs/internal/Subscription';
-import { onAbort } from '../../../core/abort-listener.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RegistryCondition } from '../api/registry-backend.js';
 import type { RegistryLock } from '../api.js';
 import type { ClientContext } from './client-context.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js';
 import { nameToPath } from '../api/registry-checks.js';
 

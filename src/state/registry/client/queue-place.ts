@@ -1,6 +1,6 @@
-import { onAbort, unlessAborted } from '../../../core/abort-listener.js';
-import { ClusterError, mayHaveRun } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { onAbort, unlessAborted } from '../../../base/abort-listener.js';
+import { ClusterError, mayHaveRun } from '../../../base/errors.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';

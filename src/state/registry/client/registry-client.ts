@@ -1,8 +1,8 @@
 import { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
 import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { checkInteger, checkObject, checkOptionNames } from '../../../core/option-checks.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { checkInteger, checkObject, checkOptionNames } from '../../../base/option-checks.js';
 import type {
   CommitResult,
   RegistryBackend,

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { checkObject } from '../../../core/option-checks.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { checkObject } from '../../../base/option-checks.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.js';
 import type { ClientContext } from './client-context.js';

@@ -1,8 +1,8 @@
-import { unlessAborted } from '../../../core/abort-listener.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError, notRun } from '../../../core/errors.js';
-import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { unlessAborted } from '../../../base/abort-listener.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, notRun } from '../../../base/errors.js';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { RegistrySession, RegistryState } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { TimedSession } from './timed-session.js';

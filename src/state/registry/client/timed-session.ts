@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RegistrySession } from '../api.js';
 
 /** The rest of the session time is a margin for clocks of different speed, and for the holder of a lock to stop its work. */

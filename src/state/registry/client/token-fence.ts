@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger } from '../../../base/option-checks.js';
 
 /** Protects a resource from earlier holders of a lock: it remembers the highest fencing token and refuses lower ones. */
 export class TokenFence {

@@ -1,7 +1,7 @@
-import { onAbort } from '../../../core/abort-listener.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { retry, type RetryPlan } from '../../../core/time/retry.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { retry, type RetryPlan } from '../../../base/time/retry.js';
 
 /** The pause before a failed call is repeated. */
 export const retryMs = 200;

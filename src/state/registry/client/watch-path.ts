@@ -1,9 +1,9 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { onAbort } from '../../../core/abort-listener.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
 import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
 import type { RegistryEvent } from '../api.js';
 import type { ClientContext } from './client-context.js';

@@ -1,5 +1,5 @@
-import { addressToText, findAddress } from '../../../core/address.js';
-import { ClusterError } from '../../../core/errors.js';
+import { addressToText, findAddress } from '../../../base/address.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Work } from '../../../host/commands/command.js';
 import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/answers.js';

@@ -1,6 +1,6 @@
-import { unlessAborted } from '../../../core/abort-listener.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { unlessAborted } from '../../../base/abort-listener.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { NodeWork } from '../../../host/commands/command.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { LockState, LockTicket } from '../client/lent-locks.js';

@@ -1,6 +1,6 @@
 import { duration, fields, having } from '../../../config/kinds.js';
-import { onAbort } from '../../../core/abort-listener.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
 import {
   defineGroup,
   defineNodeCommand,
@@ -19,7 +19,7 @@ import { changeVoters, showVoters } from './change-voters.js';
 import { lockAtConsole } from './lock-at-console.js';
 import { exportAtConsole, openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.js';
 import { runLocked } from './run-locked.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 
 /** A registry by the address of a node that knows its voters, or by a file that names another server. */
 export type RegistryPlace = { readonly address: string } | { readonly file: string };

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
-import { onAbort } from '../../../core/abort-listener.js';
-import { after } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { onAbort } from '../../../base/abort-listener.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { RegistryLock } from '../api.js';
 import { CommandFailure } from '../../../host/commands/exit-code.js';
 import type { Terminal } from '../../../host/commands/terminal.js';

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import { askStatus } from './ask-status.js';
 import type { VoterDeps } from './voter-deps.js';
 

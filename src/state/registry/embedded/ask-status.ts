@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import { decodeAnswers, type VoterStatus } from '../machine/answers.js';
 import { encodeQueries } from '../machine/requests.js';
 import type { DialChannel } from './channel.js';

@@ -1,7 +1,7 @@
-import { ByteWriter } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import { type ClusterError, withoutCode } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { ByteWriter } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { type ClusterError, withoutCode } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import { type Answer, writeAnswer } from '../machine/answers.js';
 import type { KeyStore } from '../machine/key-store.js';
 import type { Query } from '../machine/requests.js';

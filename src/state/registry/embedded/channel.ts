@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import type { ClusterError } from '../../../core/errors.js';
+import type { Clock } from '../../../base/clock.js';
+import type { ClusterError } from '../../../base/errors.js';
 
 /** A connection for whole messages. They arrive in order until it closes. */
 export interface Channel {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Result } from '../machine/answers.js';
 import { sessionId } from '../machine/replicated-state.js';
 import type { Query } from '../machine/requests.js';

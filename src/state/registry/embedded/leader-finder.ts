@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import { type Answer, decodeAnswers, type VoterStatus } from '../machine/answers.js';
 import { encodeQueries } from '../machine/requests.js';
 import type { Channel, DialChannel } from './channel.js';

@@ -1,7 +1,7 @@
-import { ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { PayloadView } from '../../../core/payload-view.js';
+import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { PayloadView } from '../../../base/payload-view.js';
 import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/link/api.js';
 import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.js';
 

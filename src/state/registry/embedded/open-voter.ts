@@ -1,4 +1,4 @@
-import { ClusterError, readField, withoutCode } from '../../../core/errors.js';
+import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { RaftLog } from '../machine/raft/raft-log.js';
 import { KeyStore } from '../machine/key-store.js';
@@ -9,8 +9,8 @@ import type { NodeStorage } from '../../../io/storage/api.js';
 import type { VoterDeps } from './voter-deps.js';
 import { LogDisk, type LogMark, noDisk, readMark, type VoterDisk } from './voter-disk.js';
 import { type VoterData, VoterReplay } from './voter-records.js';
-import { findAddress } from '../../../core/address.js';
-import { findIp } from '../../../core/ip-range.js';
+import { findAddress } from '../../../base/address.js';
+import { findIp } from '../../../base/ip-range.js';
 
 /** What a voter starts with. */
 export interface OpenedVoter {

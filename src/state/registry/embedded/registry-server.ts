@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError, type ErrorCode } from '../../../core/errors.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError, type ErrorCode } from '../../../base/errors.js';
 import { entryBytesMax, votersMax } from '../machine/raft/raft-entry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';

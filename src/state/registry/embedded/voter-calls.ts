@@ -1,7 +1,7 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 import type { Answer, Result } from '../machine/answers.js';
 import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
 import type { ChangeFollower } from '../api/registry-backend.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { type Voter, votersMax } from '../machine/raft/raft-entry.js';
 import type { RaftMachine } from '../machine/raft/raft-machine.js';
 import type { Query } from '../machine/requests.js';

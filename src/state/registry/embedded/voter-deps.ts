@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Random } from '../../../core/random.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import { LogCheck, type LogCheckParts } from '../../../io/storage/log-check.js';
 import type { Log, LogRecord } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';

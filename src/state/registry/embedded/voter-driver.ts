@@ -1,8 +1,8 @@
-import { must } from '../../../core/assert.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { must } from '../../../base/assert.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
 import type { LogCheck } from '../../../io/storage/log-check.js';
 import { defaultRaftRules, type RaftEffects } from '../machine/raft/raft-effects.js';

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import {
   decodeRaftMessage,
   encodeRaftMessage,

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RaftSnapshot, StoredVote } from '../machine/raft/raft-effects.js';
 import { type RaftEntry, readEntry, readVoters, writeEntry, writeVoters } from '../machine/raft/raft-entry.js';
 import { voterIdBytesMax } from '../machine/raft/raft-message.js';

@@ -3,7 +3,7 @@ import type { Variables } from '../../../config/field.js';
 import { read } from '../../../config/read.js';
 import { findSpelling, simplify } from '../../../config/similar-names.js';
 import { parseYaml } from '../../../config/yaml.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import { registryFields, type RegistryOptions } from '../options.js';
 import { withoutOtherStores } from '../store-options.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RegistryContext } from '../api/registry-backend.js';
 
 interface Waiting<Item, Result> {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { Revision } from '../machine/commit-plan.js';
 import { isWithin } from '../machine/key-tree.js';
 import type { ChangeFollower } from '../api/registry-backend.js';

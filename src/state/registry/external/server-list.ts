@@ -1,6 +1,6 @@
-import { type Address, addressToText, findAddress } from '../../../core/address.js';
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
+import { type Address, addressToText, findAddress } from '../../../base/address.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { ClientTls } from '../../../io/tls/tls-options.js';
 import type { ServerListOptions } from '../store-options.js';
 

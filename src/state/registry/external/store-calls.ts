@@ -1,6 +1,6 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
-import { within } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
 import type { RegistryCommit, RegistryContext } from '../api/registry-backend.js';
 
 /** The error of a call that surely had no effect. */

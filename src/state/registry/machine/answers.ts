@@ -1,5 +1,5 @@
-import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
-import { type ErrorCode, isErrorCode } from '../../../core/errors.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
+import { type ErrorCode, isErrorCode } from '../../../base/errors.js';
 import type { RegistryChange, RegistryListing } from '../api/registry-backend.js';
 import { nameBytesMax, readChange, readKey, readList, writeChange, writeKey, writeList } from './key-format.js';
 import { messageKinds } from './requests.js';

@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { RegistryChange } from '../api/registry-backend.js';
 import { findParent, isWithin } from './key-tree.js';
 

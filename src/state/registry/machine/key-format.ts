@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryWrite } from '../api/registry-backend.js';
 
 /** Longest path, id or address. */

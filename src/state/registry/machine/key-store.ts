@@ -1,4 +1,4 @@
-import { utf8Length } from '../../../core/text.js';
+import { utf8Length } from '../../../base/text.js';
 import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryListing } from '../api/registry-backend.js';
 import { ChangeFeed } from './change-feed.js';
 import { KeyTree } from './key-tree.js';

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { RegistryCommit } from '../api/registry-backend.js';
 import { nameBytesMax, readKey, readList, writeKey, writeList } from './key-format.js';
 import { KeyStore } from './key-store.js';

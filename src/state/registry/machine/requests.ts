@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { RegistryCommit } from '../api/registry-backend.js';
 import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } from './key-format.js';
 

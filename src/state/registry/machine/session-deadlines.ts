@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../core/clock.js';
+import type { MonotonicMs } from '../../../base/clock.js';
 import type { KeyStore } from './key-store.js';
 
 /** A longer time between two checks means that the leader stood still. */

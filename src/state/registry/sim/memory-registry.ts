@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
-import { nextTurn } from '../../../core/time/waiting.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
+import { nextTurn } from '../../../base/time/waiting.js';
 import { KeyStore } from '../machine/key-store.js';
 import { RegistryClient } from '../client/registry-client.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';

@@ -1,6 +1,6 @@
-import { textToBytes } from '../../../core/text.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import type { Random } from '../../../core/random.js';
+import { textToBytes } from '../../../base/text.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import type { Random } from '../../../base/random.js';
 import {
   defaultRaftRules,
   type RaftEffects,

@@ -1,4 +1,4 @@
-import type { Random } from '../../../core/random.js';
+import type { Random } from '../../../base/random.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type LabVoter, RaftLab } from './raft-lab.js';
 

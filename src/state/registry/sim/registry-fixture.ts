@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { RegistryClient } from '../client/registry-client.js';
 import { repeat } from '../client/waiting.js';
 import type { RegistryBackend, RegistryProvider } from '../api/registry-backend.js';

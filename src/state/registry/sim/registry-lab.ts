@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { sameBytes } from '../../../core/bytes.js';
-import { type Logger, silentLogger } from '../../../core/logger.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { type Logger, silentLogger } from '../../../base/logger.js';
 import { RegistryClient } from '../client/registry-client.js';
 import { EmbeddedBackend } from '../embedded/embedded-backend.js';
 import { RegistryServer } from '../embedded/registry-server.js';

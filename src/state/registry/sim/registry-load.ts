@@ -1,8 +1,8 @@
 import type { Subscription } from 'rxjs/internal/Subscription';
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError, mayHaveRun } from '../../../core/errors.js';
-import type { Random } from '../../../core/random.js';
-import { sleep } from '../../../core/time/waiting.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, mayHaveRun } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../api.js';
 import type { RegisterCall } from './linearizability.js';

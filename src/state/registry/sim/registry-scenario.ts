@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { pickRandom, type Random } from '../../../core/random.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
 import { repeat } from '../client/waiting.js';
 import { soundDisk } from '../../../io/storage/sim/sim-disk.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';

@@ -1,5 +1,5 @@
-import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../embedded/channel.js';
 import type { SimNetwork } from '../../../testing/sim-network.js';
 

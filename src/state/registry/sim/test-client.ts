@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/clock.js';
-import { silentLogger } from '../../../core/logger.js';
+import type { Clock } from '../../../base/clock.js';
+import { silentLogger } from '../../../base/logger.js';
 import type { RegistryClientOptions } from '../client/registry-client.js';
-import type { ProcessFacts } from '../../../core/process-facts.js';
+import type { ProcessFacts } from '../../../base/process-facts.js';
 
 /** Facts of a process that does not exist. */
 export function simulatedFacts(hostName: string): ProcessFacts {

@@ -3,7 +3,7 @@ import type { Field, FieldPath } from '../../../config/field.js';
 import { secrecyAt } from '../../../config/secret-paths.js';
 import { simplify } from '../../../config/similar-names.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
 
 /** What people see in place of a secret. Given back to `apply`, it keeps the stored value. */

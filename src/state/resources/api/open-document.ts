@@ -1,8 +1,8 @@
 import { isCollection, isPair, isScalar } from 'yaml';
-import { must } from '../../../core/assert.js';
-import { base64ToBytes } from '../../../core/base64.js';
-import { errorText, readField, withoutCode } from '../../../core/errors.js';
-import { finishNow, type Sliced } from '../../../core/time/slices.js';
+import { must } from '../../../base/assert.js';
+import { base64ToBytes } from '../../../base/base64.js';
+import { errorText, readField, withoutCode } from '../../../base/errors.js';
+import { finishNow, type Sliced } from '../../../base/time/slices.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';

@@ -2,7 +2,7 @@ import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { isRecord } from '../../../config/faults.js';
 import { map, text } from '../../../config/kinds.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import { ask } from '../../../host/operations/ask-nodes.js';
 import { optional } from '../../../host/operations/inputs.js';
 import type { Asker, OperationRequest } from '../../../host/operations/operation-request.js';

@@ -1,7 +1,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { readSpelt } from '../../../config/similar-names.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { textToBytes } from '../../../core/text.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { textToBytes } from '../../../base/text.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 
 /** The proof that a holder of the code key has sent this file. */

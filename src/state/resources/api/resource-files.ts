@@ -1,7 +1,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { ClusterError, errorText } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml } from '../../../config/yaml.js';
 import { refuseFaults } from '../read-sources.js';

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import type { CommitOptions, ResourceCommit } from '../api.js';
 import { readCommitOptions } from '../api/resource-changes.js';

@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../core/date-text.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { timeToText } from '../../../base/date-text.js';
+import { escapeControls } from '../../../base/log-text.js';
 import type {
   NodeReport,
   ResourceChange,

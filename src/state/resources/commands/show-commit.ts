@@ -1,5 +1,5 @@
 import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { GuestWork, Work } from '../../../host/commands/command.js';
 import { flag, toggle } from '../../../host/operations/inputs.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { listNames } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { RegistryWrite } from '../../registry/api/registry-backend.js';

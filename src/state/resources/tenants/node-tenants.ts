@@ -1,6 +1,6 @@
 import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.js';
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
 import { type Concern, concernsOf, listNames } from '../../../host/concerns.js';
 import { registry } from '../../registry/feature.js';
 import type { ResourceCommit } from '../api.js';

@@ -1,8 +1,8 @@
 import { fields } from '../../../config/kinds.js';
 import { sizeToText } from '../../../config/units.js';
-import { timeToText } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { escapeControls } from '../../../core/log-text.js';
+import { timeToText } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { escapeControls } from '../../../base/log-text.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
 import { flag, optional, toggle, whole } from '../../../host/operations/inputs.js';

@@ -1,4 +1,4 @@
-import { errorText, withoutCode } from '../../../core/errors.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { type RemoveThing, tenantParts, type TenantSearch } from '../../../host/tenant-part.js';
 

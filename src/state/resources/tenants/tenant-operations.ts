@@ -1,5 +1,5 @@
 import { fields } from '../../../config/kinds.js';
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import { defineGroup, type GuestWork } from '../../../host/commands/command.js';
 import { flag, required, toggle } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../core/errors.js';
-import { optionError } from '../../../core/option-checks.js';
-import { tenantName } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { optionError } from '../../../base/option-checks.js';
+import { tenantName } from '../../../base/tenant-names.js';
 import type { ResourceChange } from '../api.js';
 import { kindOf, type ResourceSet, type StoredResource, tenantOf } from '../stored-resource.js';
 

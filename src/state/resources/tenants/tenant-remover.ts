@@ -1,7 +1,7 @@
-import { errorText, withoutCode } from '../../../core/errors.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
-import { retryWhile } from '../../../core/time/retry.js';
-import { nextTurn, waitFor } from '../../../core/time/waiting.js';
+import { errorText, withoutCode } from '../../../base/errors.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
+import { retryWhile } from '../../../base/time/retry.js';
+import { nextTurn, waitFor } from '../../../base/time/waiting.js';
 import { type Concern, concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { nodesOf } from '../../../host/operations/ask-nodes.js';

@@ -1,9 +1,9 @@
 import { quotaNames } from '../../../cluster/access/machine/quotas.js';
 import { toTenantPayer } from '../../../cluster/access/tenant.js';
 import { heldKinds, toQuotaName } from '../../../cluster/access/usage.js';
-import { textToTime } from '../../../core/date-text.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger, optionError } from '../../../core/option-checks.js';
+import { textToTime } from '../../../base/date-text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger, optionError } from '../../../base/option-checks.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { usageOf } from '../../../host/node-usage.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';

@@ -1,6 +1,6 @@
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { AuditEntry } from '../../../host/audit-store.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
 import type { Rows } from '../../../host/operations/paging.js';

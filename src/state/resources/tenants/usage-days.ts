@@ -1,5 +1,5 @@
 import { createTraffic, type Traffic } from '../../../cluster/access/usage-meter.js';
-import { timeToText } from '../../../core/date-text.js';
+import { timeToText } from '../../../base/date-text.js';
 
 /** What a tenant has used on one day. */
 export interface UsageRow extends Readonly<Traffic> {

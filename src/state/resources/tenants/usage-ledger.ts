@@ -1,7 +1,7 @@
 import type { UsageMeter } from '../../../cluster/access/usage-meter.js';
-import { readField } from '../../../core/errors.js';
-import { FaultLog } from '../../../core/fault-log.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { readField } from '../../../base/errors.js';
+import { FaultLog } from '../../../base/fault-log.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { usageOf } from '../../../host/node-usage.js';

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { FaultLog } from '../../../core/fault-log.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { FaultLog } from '../../../base/fault-log.js';
 import { nodesOf } from '../../../host/operations/ask-nodes.js';
 import { devicesSort } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';

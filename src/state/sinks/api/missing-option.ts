@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners, type Unlisten } from '../../../core/listeners.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import { copiesOptionOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';

@@ -1,8 +1,8 @@
-import { must } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
-import { pickRandom, type Random } from '../../../core/random.js';
-import { endsInTime, sleep } from '../../../core/time/waiting.js';
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { createTimedProtocol, SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';

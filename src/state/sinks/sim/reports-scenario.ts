@@ -1,5 +1,5 @@
-import { every } from '../../../core/time/every.js';
-import { pickRandom } from '../../../core/random.js';
+import { every } from '../../../base/time/every.js';
+import { pickRandom } from '../../../base/random.js';
 import { type Arrival, SimTarget } from '../../../features/bridges/sim/sim-target.js';
 import { SimBrokers } from '../../../features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../features/broker/sim/sim-mqtt-client.js';

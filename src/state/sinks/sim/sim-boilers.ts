@@ -1,6 +1,6 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { pickRandom, type Random } from '../../../core/random.js';
-import { endsInTime, sleep } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import type { SimDevice, SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
 import { findNewestFaults, hotAbove } from './newest-checker.js';

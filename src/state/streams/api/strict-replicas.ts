@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from '../../../base/errors.js';
 import type { Registry } from '../../registry/api.js';
 
 /** Each strict stream has a key below this one, which lists its replicas. */

@@ -1,4 +1,4 @@
-import { hashText } from '../../../core/hash.js';
+import { hashText } from '../../../base/hash.js';
 
 const seeds = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2c1b3c6d];
 

@@ -1,5 +1,5 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { capacityMetrics } from './capacity-metrics.js';
 

@@ -1,4 +1,4 @@
-import { copyText, utf8Length } from '../../../core/text.js';
+import { copyText, utf8Length } from '../../../base/text.js';
 import type { IndexKind, IndexCapacity, CapacityUser } from './index-capacity.js';
 
 /** Where the indexes of a stream count. Without an `IndexCapacity`, their bytes have no limit. */

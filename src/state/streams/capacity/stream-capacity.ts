@@ -1,8 +1,8 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
 import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-size.js';
 import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import type { StreamDefinition } from '../api.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { countPlaceBytes } from '../stream-directory.js';

@@ -1,7 +1,7 @@
 import { weighPatterns } from '../../../cluster/access/pattern-size.js';
-import { ClusterError } from '../../../core/errors.js';
-import { listPartitions } from '../../../core/partition.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { listPartitions } from '../../../base/partition.js';
+import { findTenant } from '../../../base/tenant-names.js';
 import type { StreamDefinition } from '../api.js';
 import type { StreamDirectory } from '../stream-directory.js';
 

@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../core/date-text.js';
-import { toJson } from '../../../core/plain-json.js';
+import { timeToText } from '../../../base/date-text.js';
+import { toJson } from '../../../base/plain-json.js';
 import { eventToLine } from '../../../host/commands/event-line.js';
 import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.js';
 import type { StreamItem } from '../stream-access.js';

@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 
 /** A member of a consumer, as the other members on its node see it. */
 export interface LocalMember {

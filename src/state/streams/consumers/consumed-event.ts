@@ -1,8 +1,8 @@
 import type { Delivery, StreamEvent } from '../api.js';
-import { assert } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
-import { every } from '../../../core/time/every.js';
-import { checkInteger } from '../../../core/option-checks.js';
+import { assert } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { every } from '../../../base/time/every.js';
+import { checkInteger } from '../../../base/option-checks.js';
 import type { MemberSession } from './member-session.js';
 import type { Settlement } from '../stream-host.js';
 import type { Duration } from '../../../config/units.js';

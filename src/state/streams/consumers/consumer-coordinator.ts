@@ -1,9 +1,9 @@
-import { after, type Clock } from '../../../core/clock.js';
-import { begun, ClusterError, errorText } from '../../../core/errors.js';
-import type { Logger } from '../../../core/logger.js';
-import { Alarm } from '../../../core/time/alarm.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.js';
+import { begun, ClusterError, errorText } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { Alarm } from '../../../base/time/alarm.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { Concerns } from '../../../host/concerns.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerState } from '../machine/consumer-machine.js';
 import {

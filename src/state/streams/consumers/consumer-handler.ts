@@ -1,9 +1,9 @@
-import type { ClusterError } from '../../../core/errors.js';
-import { thrownToFields } from '../../../core/handler-bugs.js';
-import { toHeapBytes } from '../../../core/heap-bytes.js';
-import { findAccountValueHeapMax } from '../../../core/limits.js';
-import type { Logger } from '../../../core/logger.js';
-import { isThenable } from '../../../core/thenable.js';
+import type { ClusterError } from '../../../base/errors.js';
+import { thrownToFields } from '../../../base/handler-bugs.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { findAccountValueHeapMax } from '../../../base/limits.js';
+import type { Logger } from '../../../base/logger.js';
+import { isThenable } from '../../../base/thenable.js';
 import type { HandledEvent, HandleOptions, StreamEvent } from '../api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import { messagingAttributes } from '../../../io/metrics/tracing.js';

@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../core/errors.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { ClusterError } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
 import { read } from '../../../config/read.js';
 import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.js';
 import { consumerFields, type ConsumerOptions } from '../options.js';
 import { textOf } from '../definition.js';
 import { type StartPoint, toStartPoint } from '../reading/start-point.js';
-import type { Retry } from '../../../core/time/backoff.js';
+import type { Retry } from '../../../base/time/backoff.js';
 
 /** Options of a consumer in the form that is sent and stored. */
 export interface ConsumerSettings extends Partial<ConsumerRules> {

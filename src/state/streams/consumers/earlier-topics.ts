@@ -1,5 +1,5 @@
 import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.js';
-import { topicToSegments } from '../../../core/topic.js';
+import { topicToSegments } from '../../../base/topic.js';
 import type { ConsumerState, OpenWork } from '../machine/consumer-machine.js';
 import { TopicFilter } from '../topic-filter.js';
 import { allTopics, isAll, type StoredSettings, type TopicProgress } from './consumer-options.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { Alarm } from '../../../core/time/alarm.js';
+import type { Clock } from '../../../base/clock.js';
+import { Alarm } from '../../../base/time/alarm.js';
 import { type ConsumerSettings, hasSameOptions } from './consumer-options.js';
 
 /** Longer than members need to join again after their leader has changed, so that the order of their return changes nothing. */

@@ -1,7 +1,7 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError, type ErrorCode } from '../../../core/errors.js';
-import { isTransient } from '../../../core/failures.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError, type ErrorCode } from '../../../base/errors.js';
+import { isTransient } from '../../../base/failures.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
 import type { StreamEvent } from '../api.js';
 import type { LocalMember } from './alone-turns.js';
 import { consumerSubject } from './consumer-options.js';

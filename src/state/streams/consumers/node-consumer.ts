@@ -1,10 +1,10 @@
 import type { EventConversion } from '../../../cluster/bus/event-conversion.js';
 import { builtIn } from '../../../cluster/bus/subscribe-options.js';
-import { closeOnUnsubscribe } from '../../../core/closable-items.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import type { ClusterError } from '../../../core/errors.js';
-import { thrownToFields } from '../../../core/handler-bugs.js';
-import { checkFunction, checkInteger } from '../../../core/option-checks.js';
+import { closeOnUnsubscribe } from '../../../base/closable-items.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import type { ClusterError } from '../../../base/errors.js';
+import { thrownToFields } from '../../../base/handler-bugs.js';
+import { checkFunction, checkInteger } from '../../../base/option-checks.js';
 import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { ConsumerHandler } from './consumer-handler.js';

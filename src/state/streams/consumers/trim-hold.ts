@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import type { Logger } from '../../../core/logger.js';
-import { Alarm } from '../../../core/time/alarm.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
+import { Alarm } from '../../../base/time/alarm.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 
 /** The row is there while the hold lasts, so that the next start of the leader deletes nothing either. No consumer has this name. */

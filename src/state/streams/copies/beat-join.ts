@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { Pending } from '../../../core/pending.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { Pending } from '../../../base/pending.js';
 
 /** Half a beat. So one of two nodes waits for the other, whatever their clocks say. */
 export const joinMs = 10;

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
 
 /** How long a record waits for its follower. It is less than the deadline of a call, so that other nodes get the reason too. */
 const confirmMs = 9000;

@@ -1,5 +1,5 @@
-import { invariant } from '../../../core/assert.js';
-import { readField } from '../../../core/errors.js';
+import { invariant } from '../../../base/assert.js';
+import { readField } from '../../../base/errors.js';
 import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';

@@ -1,8 +1,8 @@
-import type { CancelTimer } from '../../../core/clock.js';
-import { atGrid } from '../../../core/time/grid.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { waitUntil } from '../../../core/time/waiting.js';
+import type { CancelTimer } from '../../../base/clock.js';
+import { atGrid } from '../../../base/time/grid.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { waitUntil } from '../../../base/time/waiting.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';

@@ -1,6 +1,6 @@
-import type { ErrorCode } from '../../../core/errors.js';
-import { findRendezvous } from '../../../core/rendezvous.js';
-import { spreadOverZones } from '../../../core/zone-spread.js';
+import type { ErrorCode } from '../../../base/errors.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
+import { spreadOverZones } from '../../../base/zone-spread.js';
 import { replicasOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyParts } from './copy-context.js';

@@ -1,5 +1,5 @@
 import type { ZoneOf } from '../../../host/zones.js';
-import type { KeyLimit } from '../../../core/time/rate-limit.js';
+import type { KeyLimit } from '../../../base/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { CopiesOption } from '../../../host/copies.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';

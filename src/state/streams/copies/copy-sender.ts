@@ -1,6 +1,6 @@
-import { invariant } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { NodeId } from '../../../core/ids.js';
+import { invariant } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { NodeId } from '../../../base/ids.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';

@@ -1,7 +1,7 @@
 import { isFileStream } from '../../../cluster/access/system-names.js';
-import { invariant, must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { LogFields } from '../../../core/logger.js';
+import { invariant, must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { LogFields } from '../../../base/logger.js';
 import type { PartitionMove } from '../machine/partition-moves.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../core/assert.js';
-import { emptyBytes } from '../../../core/bytes.js';
+import { invariant } from '../../../base/assert.js';
+import { emptyBytes } from '../../../base/bytes.js';
 import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
 import { recordHeadBytes, RecordWriter } from '../../../io/storage/machine/record-writer.js';

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../core/clock.js';
-import { readField } from '../../../core/errors.js';
+import type { Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 
 /** A disk that has not answered after this time counts as hanging. */

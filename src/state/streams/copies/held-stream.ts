@@ -1,7 +1,7 @@
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import { isFileStream } from '../../../cluster/access/system-names.js';
-import { ClusterError } from '../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { ClusterError } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import {
   type ConfirmedMark,
   copiesOfTerm,

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import { awaitsStrict, findCommonCopies } from '../keeping.js';
 import type { CopyParts } from './copy-context.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { spaceForFiles } from '../../../io/storage/disk-watch.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate } from './copy-peer.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { isStartWait } from '../../../core/time/start-grace.js';
+import { ClusterError } from '../../../base/errors.js';
+import { isStartWait } from '../../../base/time/start-grace.js';
 import type { CopyParts } from './copy-context.js';
 
 /** Logs why a stream has no leader, unless the last line had the same reason. Returns the `lastFault` for the next call. */

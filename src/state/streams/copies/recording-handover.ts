@@ -2,9 +2,9 @@
  * A leader that stops hands the recording of topics to its follower. Both subscribe, and then each member publishes a marker. Events of one member keep
  * their order, so both see the same events before its marker. The leader records these, and the follower the rest.
  */
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { waitUntil } from '../../../core/time/waiting.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { waitUntil } from '../../../base/time/waiting.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
 import type { HostedStream } from '../hosted-stream.js';

@@ -1,4 +1,4 @@
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import { createExemptTable } from '../../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';

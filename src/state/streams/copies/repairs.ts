@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import { createSerializer } from '../../../core/time/serializer.js';
-import { waitFor } from '../../../core/time/waiting.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import { createSerializer } from '../../../base/time/serializer.js';
+import { waitFor } from '../../../base/time/waiting.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
 import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
 import { repairsLogName } from '../definition.js';

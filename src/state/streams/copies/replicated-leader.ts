@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import type { CopyNames } from '../stream-directory.js';

@@ -1,5 +1,5 @@
 /** How a replica judges itself when its stream needs a leader. For a strict stream, `StrictEntry` has the last word. */
-import type { Logger } from '../../../core/logger.js';
+import type { Logger } from '../../../base/logger.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import type { OtherReplicas } from './other-replicas.js';

@@ -1,6 +1,6 @@
-import { invariant } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import { classifyFailure } from '../../../core/failures.js';
+import { invariant } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { classifyFailure } from '../../../base/failures.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { partitionOf } from '../keeping.js';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../core/assert.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { invariant } from '../../../base/assert.js';
+import { ClusterError, readField } from '../../../base/errors.js';
 import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { strictStreamsPath } from '../api/strict-replicas.js';

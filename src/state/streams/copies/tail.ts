@@ -1,5 +1,5 @@
 /** The tail of a replica is the records at its end that the leader does not have. */
-import { invariant } from '../../../core/assert.js';
+import { invariant } from '../../../base/assert.js';
 import { syncOf } from '../keeping.js';
 import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
 import { type CopyParts, updateBytes } from './copy-context.js';

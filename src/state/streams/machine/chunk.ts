@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { GapBatch, LogBatch, RecordBatch } from '../../../io/storage/log.js';
 
 /** A part of a stream on its way to a reader. `next` is where the reader goes on; records before it that are not here were not asked for. */

@@ -1,6 +1,6 @@
-import { assert } from '../../../core/assert.js';
-import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { retryDelayMs } from '../../../core/time/backoff.js';
+import { assert } from '../../../base/assert.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { retryDelayMs } from '../../../base/time/backoff.js';
 import { RestHeap } from './rest-heap.js';
 import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
 

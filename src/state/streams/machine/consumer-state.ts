@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { ConsumerState, OpenWork, WorkNote } from './consumer-machine.js';
 
 /** The version of the stored form; see docs/reference/formats.md. */

@@ -2,8 +2,8 @@
  * The records of one append, as nodes send them to the leader. As a list of objects, they cost the codec more than all other work on both sides.
  * Each record is a text with its topic, or an empty one for the topic before it; a byte 0, or 1 and a varint with `expect`; and blocks with its head and its value.
  */
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { topicLengthMax } from '../../../core/limits.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { topicLengthMax } from '../../../base/limits.js';
 import {
   type EncodedHead,
   findEncodedHead,

@@ -1,5 +1,5 @@
-import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
-import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../core/limits.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
+import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../base/limits.js';
 
 /** What a stream stores of an event beside its topic, time and value. */
 export interface RecordHead {

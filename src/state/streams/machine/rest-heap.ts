@@ -1,4 +1,4 @@
-import { TimerQueue } from '../../../core/time/timer-queue.js';
+import { TimerQueue } from '../../../base/time/timer-queue.js';
 import type { WorkItem } from './work-list.js';
 
 /** Events that wait for their next delivery, the earliest first. An event that stopped resting meanwhile is skipped. */

@@ -1,8 +1,8 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { Listeners } from '../../../core/listeners.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
-import { waitUntil } from '../../../core/time/waiting.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { waitUntil } from '../../../base/time/waiting.js';
 import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
 import { logName, repairsLogName } from '../definition.js';
 import { storedOrUnknown } from '../stored-or-unknown.js';

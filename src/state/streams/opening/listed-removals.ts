@@ -1,4 +1,4 @@
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Sinks } from '../../sinks/api.js';
 import { PatientTable } from '../patient-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';

@@ -1,4 +1,4 @@
-import type { Unlisten } from '../../../core/listeners.js';
+import type { Unlisten } from '../../../base/listeners.js';
 import { logName } from '../definition.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import { type BuryIn, HostedStream } from '../hosted-stream.js';
 import { findLastTime } from '../record-time.js';
 import type { LocalStreamsParts } from '../stream-context.js';

@@ -1,5 +1,5 @@
-import type { Logger } from '../../../core/logger.js';
-import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { Logger } from '../../../base/logger.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 

@@ -1,6 +1,6 @@
 /** A partitioned stream has no sequences of its own. Where an ordinary stream shows one, it shows a count of the records of all partitions, plus 1. */
-import { ClusterError, readField } from '../../../core/errors.js';
-import { partitionName } from '../../../core/partition.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { partitionName } from '../../../base/partition.js';
 import type { ConsumerInfo, StreamInfo } from '../api.js';
 
 /** The error for a sequence that is given for a whole stream. */

@@ -1,8 +1,8 @@
-import { closeOnUnsubscribe } from '../../../core/closable-items.js';
-import type { Clock } from '../../../core/clock.js';
-import { type ClusterError, readField } from '../../../core/errors.js';
-import { checkFunction, checkInteger } from '../../../core/option-checks.js';
-import { createSerializer } from '../../../core/time/serializer.js';
+import { closeOnUnsubscribe } from '../../../base/closable-items.js';
+import type { Clock } from '../../../base/clock.js';
+import { type ClusterError, readField } from '../../../base/errors.js';
+import { checkFunction, checkInteger } from '../../../base/option-checks.js';
+import { createSerializer } from '../../../base/time/serializer.js';
 import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
 import { ConsumedEvent } from '../consumers/consumed-event.js';
 import { MergedIterator } from './merged-iterator.js';

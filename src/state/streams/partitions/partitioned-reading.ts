@@ -1,9 +1,9 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { CancelSource } from '../../../core/cancel.js';
-import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../core/closable-items.js';
-import { isFailover } from '../../../core/failures.js';
-import { retryPauseMs } from '../../../core/time/retry.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { CancelSource } from '../../../base/cancel.js';
+import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../base/closable-items.js';
+import { isFailover } from '../../../base/failures.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { sleep } from '../../../base/time/waiting.js';
 import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import { MergedIterator } from './merged-iterator.js';

@@ -1,8 +1,8 @@
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import { checkInteger } from '../../../core/option-checks.js';
-import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../core/partition.js';
-import { normalizeTopic } from '../../../core/topic.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { checkInteger } from '../../../base/option-checks.js';
+import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../base/partition.js';
+import { normalizeTopic } from '../../../base/topic.js';
 import type {
   AppendOptions,
   AppendReceipt,

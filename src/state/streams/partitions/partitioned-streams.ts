@@ -1,9 +1,9 @@
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError, errorText, readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import type { Unlisten } from '../../../core/listeners.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
-import { listPartitions, type Partition, partitionName } from '../../../core/partition.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.js';
+import { hashText } from '../../../base/hash.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { listPartitions, type Partition, partitionName } from '../../../base/partition.js';
 import type { StreamDefinition } from '../api.js';
 import { isDiskError } from '../copies/disk-trouble.js';
 import { checkGroupName, checkPartitioned, checkSameKey } from '../definition.js';

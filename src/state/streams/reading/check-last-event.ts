@@ -1,4 +1,4 @@
-import { checkObject, optionError } from '../../../core/option-checks.js';
+import { checkObject, optionError } from '../../../base/option-checks.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { ReadOptions, StreamGap } from '../api.js';
 import type { StreamHost } from '../stream-host.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../core/errors.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { Sliced } from '../../../base/time/slices.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { readMissedHead, type RecordHead, RecordHeadReader } from '../machine/record-head.js';
 import type { LaneDecoder } from '../../../io/codec/api.js';

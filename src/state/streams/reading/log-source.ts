@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError } from '../../../base/errors.js';
 import type { Chunk } from '../machine/chunk.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { LogLives } from '../lives/log-lives.js';

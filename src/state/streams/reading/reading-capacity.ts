@@ -1,6 +1,6 @@
-import type { Clock } from '../../../core/clock.js';
-import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
-import { TurnBudget } from '../../../core/time/turn-budget.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { countBytes, pieceBytes } from './cut-batches.js';
 import type { EventReader } from './event-reader.js';

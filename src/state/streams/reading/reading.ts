@@ -1,7 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { EventConversion, RefusedEvent } from '../../../cluster/bus/event-conversion.js';
-import { closeOnUnsubscribe } from '../../../core/closable-items.js';
-import { errorText } from '../../../core/errors.js';
+import { closeOnUnsubscribe } from '../../../base/closable-items.js';
+import { errorText } from '../../../base/errors.js';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToPieces, countBytes, toSmallerPieces } from './cut-batches.js';

@@ -1,5 +1,5 @@
-import { checkObject, optionError } from '../../../core/option-checks.js';
-import { measurePattern } from '../../../core/topic.js';
+import { checkObject, optionError } from '../../../base/option-checks.js';
+import { measurePattern } from '../../../base/topic.js';
 import type { ReadOptions } from '../api.js';
 
 /** Where reading begins, in a form that can be sent. */

@@ -1,6 +1,6 @@
-import { must } from '../../../core/assert.js';
-import { ClusterError } from '../../../core/errors.js';
-import { pickRandom } from '../../../core/random.js';
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { pickRandom } from '../../../base/random.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../api.js';

@@ -1,4 +1,4 @@
-import { pickRandom } from '../../../core/random.js';
+import { pickRandom } from '../../../base/random.js';
 import type { EventStream } from '../api.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { StreamChecker } from './stream-checker.js';

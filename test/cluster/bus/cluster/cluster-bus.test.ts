@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Undelivered } from '../../../../src/cluster/bus/event-bus.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import type { BusEvent, Gap } from '../../../../src/cluster/bus/api.js';
 import { TestCluster } from '../three-nodes.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../../src/core/clock.js';
+import { after } from '../../../../src/base/clock.js';
 import { CountedMetrics } from '../../../testing/counted-metrics.js';
 import { TestCluster } from '../three-nodes.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { BusHooks } from '../../../../src/cluster/bus/hooks.js';
 import { packedOption, type PackedPublishOptions } from '../../../../src/cluster/bus/publish-options.js';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { LaneCodec, LaneDecoder } from '../../../../src/io/codec/api.js';
 import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
 import { layerCodec } from '../../../../src/io/codec/layered-codec.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { AccessRequest } from '../../../../src/cluster/bus/hooks.js';
-import { eventBytesMax } from '../../../../src/core/limits.js';
+import { eventBytesMax } from '../../../../src/base/limits.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TestCluster } from '../three-nodes.js';
 

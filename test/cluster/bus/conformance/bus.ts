@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import type { BusEvent } from '../../../../src/cluster/bus/api.js';
 import { groupCases } from './bus-groups.js';
 import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.js';

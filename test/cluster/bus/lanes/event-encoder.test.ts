@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { eventBytesMax } from '../../../../src/core/limits.js';
+import { eventBytesMax } from '../../../../src/base/limits.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import type { LaneCodec, LaneEncoder } from '../../../../src/io/codec/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

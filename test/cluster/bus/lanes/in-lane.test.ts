@@ -3,9 +3,9 @@ import { Barrier } from '../../../../src/cluster/bus/barrier.js';
 import { InLane } from '../../../../src/cluster/bus/lanes/in-lane.js';
 import { HandledReports } from '../../../../src/cluster/bus/lanes/handled-reports.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteReader, ByteWriter } from '../../../../src/core/bytes.js';
-import { PayloadView } from '../../../../src/core/payload-view.js';
-import { SliceQueue } from '../../../../src/core/time/slices.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
+import { PayloadView } from '../../../../src/base/payload-view.js';
+import { SliceQueue } from '../../../../src/base/time/slices.js';
 import {
   beginFrame,
   handledCode,

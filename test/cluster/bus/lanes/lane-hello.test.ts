@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readHello, writeHello } from '../../../../src/cluster/bus/lanes/lane-hello.js';
-import { wireVersion } from '../../../../src/core/limits.js';
+import { wireVersion } from '../../../../src/base/limits.js';
 
 describe('bus/lane-hello', () => {
   it('gives back what was written', () => {

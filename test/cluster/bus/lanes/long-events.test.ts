@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { keptBytesMax } from '../../../../src/core/bytes.js';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { keptBytesMax } from '../../../../src/base/bytes.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import { rememberBytes } from '../../../../src/io/codec/known-bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import type { Connection, Connections } from '../../../../src/io/transport/connections.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { EventEncoder } from '../../../../src/cluster/bus/lanes/event-encoder.js';
 import { OutLane } from '../../../../src/cluster/bus/lanes/out-lane.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/core/bytes.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.js';
 import { beginFrame, readFrame, recordKind, writeRecord } from '../../../../src/cluster/bus/machine/bus-frame.js';
 import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.js';
 import type { NumberRange } from '../../../../src/cluster/bus/machine/send-window.js';

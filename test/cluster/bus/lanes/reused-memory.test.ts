@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { EventEncoder, releaseEncoded } from '../../../../src/cluster/bus/lanes/event-encoder.js';
-import { must } from '../../../../src/core/assert.js';
-import { eventBytesMax } from '../../../../src/core/limits.js';
+import { must } from '../../../../src/base/assert.js';
+import { eventBytesMax } from '../../../../src/base/limits.js';
 import type { LaneCodec } from '../../../../src/io/codec/api.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { collectGarbage } from '../../../collect-garbage.js';

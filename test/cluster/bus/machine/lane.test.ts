@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
 import {
   beginFrame,
   readEventHead,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { hashText } from '../../../../src/core/hash.js';
-import { findRandom, SeededRandom } from '../../../../src/core/random.js';
-import { matchesSegments, topicToSegments } from '../../../../src/core/topic.js';
+import { hashText } from '../../../../src/base/hash.js';
+import { findRandom, SeededRandom } from '../../../../src/base/random.js';
+import { matchesSegments, topicToSegments } from '../../../../src/base/topic.js';
 import { bucketOf, type InterestKey, interestKeyToText } from '../../../../src/cluster/bus/machine/interest-row.js';
 import { PatternSummary } from '../../../../src/cluster/bus/machine/pattern-summary.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { hashText } from '../../../../src/core/hash.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { hashText } from '../../../../src/base/hash.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { SegmentTable } from '../../../../src/cluster/bus/machine/segment-table.js';
 
 describe('protocol/bus/segment-table', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { array, assert as check, constantFrom, property } from 'fast-check';
-import { topicLengthMax, topicSegmentsMax } from '../../../../src/core/limits.js';
-import { findTopicFault, normalizeTopic, topicToSegments } from '../../../../src/core/topic.js';
+import { topicLengthMax, topicSegmentsMax } from '../../../../src/base/limits.js';
+import { findTopicFault, normalizeTopic, topicToSegments } from '../../../../src/base/topic.js';
 import { TopicScan } from '../../../../src/cluster/bus/machine/topic-scan.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 

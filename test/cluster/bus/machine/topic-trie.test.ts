@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../../src/core/topic.js';
-import { SeededRandom, type Random } from '../../../../src/core/random.js';
+import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../../src/base/topic.js';
+import { SeededRandom, type Random } from '../../../../src/base/random.js';
 import { patternsOverlap } from '../../../../src/cluster/bus/machine/pattern-overlap.js';
 import { TopicTrie } from '../../../../src/cluster/bus/machine/topic-trie.js';
 

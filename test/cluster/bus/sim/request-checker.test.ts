@@ -1,5 +1,5 @@
 import { RequestChecker } from '../../../../src/cluster/bus/sim/request-checker.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 describe('cluster/bus/sim/request-checker', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { PayloadView } from '../../../../src/core/payload-view.js';
+import { PayloadView } from '../../../../src/base/payload-view.js';
 import { Assembly } from '../../../../src/cluster/link/machine/assembly.js';
 import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';

@@ -1,7 +1,7 @@
-import { type MonotonicMs, toMonotonicMs } from '../../../../src/core/clock.js';
-import { emptyBytes } from '../../../../src/core/bytes.js';
-import { bytesToText, textToBytes } from '../../../../src/core/text.js';
-import type { PayloadView } from '../../../../src/core/payload-view.js';
+import { type MonotonicMs, toMonotonicMs } from '../../../../src/base/clock.js';
+import { emptyBytes } from '../../../../src/base/bytes.js';
+import { bytesToText, textToBytes } from '../../../../src/base/text.js';
+import type { PayloadView } from '../../../../src/base/payload-view.js';
 import type {
   Interaction,
   Link,

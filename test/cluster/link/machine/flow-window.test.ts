@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { FlowWindow } from '../../../../src/cluster/link/machine/flow-window.js';
 
 const kiB = 1024;

@@ -4,8 +4,8 @@
  * may throw, what is held stays within the bounds, and what is written reads as frames.
  */
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../../src/core/bytes.js';
-import { type Random, SeededRandom } from '../../../../src/core/random.js';
+import { emptyBytes } from '../../../../src/base/bytes.js';
+import { type Random, SeededRandom } from '../../../../src/base/random.js';
 import type { Stream, StreamSink } from '../../../../src/cluster/link/api.js';
 import * as frame from '../../../../src/cluster/link/machine/frame.js';
 import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';

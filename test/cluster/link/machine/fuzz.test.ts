@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { emptyBytes } from '../../../../src/core/bytes.js';
-import { type Random, SeededRandom } from '../../../../src/core/random.js';
+import { emptyBytes } from '../../../../src/base/bytes.js';
+import { type Random, SeededRandom } from '../../../../src/base/random.js';
 import type { Interaction, Stream, StreamRequest, StreamSink } from '../../../../src/cluster/link/api.js';
 import * as frame from '../../../../src/cluster/link/machine/frame.js';
 import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readErrorBody } from '../../../../src/core/error-body.js';
-import { mayHaveRun } from '../../../../src/core/errors.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { readErrorBody } from '../../../../src/base/error-body.js';
+import { mayHaveRun } from '../../../../src/base/errors.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { streamErrorCodes } from '../../../../src/cluster/link/api.js';
 import * as frame from '../../../../src/cluster/link/machine/frame.js';
 import type { EngineOptions } from '../../../../src/cluster/link/machine/rsocket-options.js';

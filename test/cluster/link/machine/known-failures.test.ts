@@ -3,8 +3,8 @@
  * socket or a clock are in test/cluster/link: a reset before SETUP, a call on a closed link, a block of the event loop.
  */
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { sameBytes } from '../../../../src/core/bytes.js';
+import { must } from '../../../../src/base/assert.js';
+import { sameBytes } from '../../../../src/base/bytes.js';
 import type { Stream } from '../../../../src/cluster/link/api.js';
 import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
 import { EnginePair, now, pattern, Recorder, setup, Side, text } from './engine-pair.js';

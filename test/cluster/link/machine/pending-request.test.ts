@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Stream } from '../../../../src/cluster/link/api.js';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { EnginePair, now, pattern, Recorder, text } from './engine-pair.js';
 
 const tag = 1;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { array, assert as check, boolean, integer, nat, property, record } from 'fast-check';
 import { type Stream, streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import { bytesToText } from '../../../../src/core/text.js';
-import { must } from '../../../../src/core/assert.js';
-import { sameBytes } from '../../../../src/core/bytes.js';
+import { bytesToText } from '../../../../src/base/text.js';
+import { must } from '../../../../src/base/assert.js';
+import { sameBytes } from '../../../../src/base/bytes.js';
 import { longCapability } from '../../../../src/cluster/link/machine/rsocket-engine.js';
 import {
   connectionErrorCodes,

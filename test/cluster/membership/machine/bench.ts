@@ -1,5 +1,5 @@
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import type { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.js';
 import type { MemberLife } from '../../../../src/cluster/membership/machine/catalogue.js';
 import type { SwimEffects } from '../../../../src/cluster/membership/machine/swim-effects.js';

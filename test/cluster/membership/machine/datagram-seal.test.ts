@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { DatagramSeal, type DatagramSealOptions } from '../../../../src/cluster/membership/machine/datagram-seal.js';
 import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.js';
 import { ReplayWindow } from '../../../../src/cluster/membership/machine/replay-window.js';

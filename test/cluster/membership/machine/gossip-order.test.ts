@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { GossipOrder } from '../../../../src/cluster/membership/machine/gossip-order.js';
 import { Bench } from './bench.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { MemberCatalogue } from '../../../../src/cluster/membership/machine/catalogue.js';
 import { leafBitsMax, MemberTable } from '../../../../src/cluster/membership/machine/member-table.js';
 import { permute, pickSlots, ProbeOrder } from '../../../../src/cluster/membership/machine/probe-order.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/core/bytes.js';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.js';
 import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.js';
 import { decodePart, encodePart, partToBytes } from '../../../../src/cluster/membership/machine/message-codec.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { Dissemination } from '../../../../src/cluster/membership/machine/dissemination.js';
 import { resolveSwimOptions } from '../../../../src/cluster/membership/machine/swim-options.js';
 import { lanSwim, localSwim, wanSwim } from '../../../../src/cluster/membership/machine/swim-profiles.js';

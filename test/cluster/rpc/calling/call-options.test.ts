@@ -4,7 +4,7 @@ import { call, channel, defineService, oneWay, stream } from '../../../../src/cl
 import { resolveRpcOptions } from '../../../../src/cluster/rpc/rpc-options.js';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
 import { fromCredit, withOverflow } from '../../../../src/cluster/rpc/sources.js';
-import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import type { CreditRequest } from '../../../../src/cluster/rpc/credit-source.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { after, type MonotonicMs } from '../../../../src/core/clock.js';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { TimerWheel } from '../../../../src/core/time/timer-wheel.js';
+import { after, type MonotonicMs } from '../../../../src/base/clock.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
 import { type ActiveCall, CallQueue, type QueuedCall } from '../../../../src/cluster/rpc/calling/call-queue.js';
-import { LiveList } from '../../../../src/core/collections/live-list.js';
+import { LiveList } from '../../../../src/base/collections/live-list.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('call queue', () => {

@@ -4,8 +4,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import type { InstanceEvent } from '../../../../src/cluster/rpc/api.js';
-import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

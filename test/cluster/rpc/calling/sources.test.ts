@@ -4,7 +4,7 @@ import { of } from 'rxjs';
 import { channel, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
 import { fromCredit } from '../../../../src/cluster/rpc/sources.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { Balancer, type Candidate, moveLatency } from '../../../../src/cluster/rpc/machine/balance.js';
 import { Breaker } from '../../../../src/cluster/rpc/machine/breaker.js';
 import { retryDefaults, RetryPolicy } from '../../../../src/cluster/rpc/machine/retry-policy.js';

@@ -6,12 +6,12 @@ import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/a
 import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
 import { LinkAccounts } from '../../../../src/cluster/rpc/serving/link-accounts.js';
-import { PayloadView } from '../../../../src/core/payload-view.js';
+import { PayloadView } from '../../../../src/base/payload-view.js';
 import type { Codec } from '../../../../src/io/codec/api.js';
 import { foreignJsonCodec } from '../../../../src/io/codec/json-codec.js';
-import { emptyBytes } from '../../../../src/core/bytes.js';
-import { silentLogger } from '../../../../src/core/logger.js';
-import { bytesToText, textToBytes } from '../../../../src/core/text.js';
+import { emptyBytes } from '../../../../src/base/bytes.js';
+import { silentLogger } from '../../../../src/base/logger.js';
+import { bytesToText, textToBytes } from '../../../../src/base/text.js';
 import { usageOf } from '../../../../src/host/node-usage.js';
 import type { ClusterNode, RsocketAccount } from '../../../../src/index.js';
 import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mayHaveRun } from '../../../../src/core/errors.js';
+import { mayHaveRun } from '../../../../src/base/errors.js';
 import { call, ClusterError, defineService } from '../../../../src/index.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { BusyMachine } from '../../../node/overload/busy-machine.js';

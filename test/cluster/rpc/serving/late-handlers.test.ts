@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import { eventually } from '../../../integration/process-fixture.js';
 import { startSmallHeaps } from '../../../small-heaps.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'mocha';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/core/bytes.js';
-import { wireVersion } from '../../../../src/core/limits.js';
-import { PayloadView } from '../../../../src/core/payload-view.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.js';
+import { wireVersion } from '../../../../src/base/limits.js';
+import { PayloadView } from '../../../../src/base/payload-view.js';
 import { readCallMetadata, type Route, writeCallMetadata } from '../../../../src/cluster/rpc/call-metadata.js';
 import { type FoundHead, RouteCache } from '../../../../src/cluster/rpc/serving/route-cache.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';

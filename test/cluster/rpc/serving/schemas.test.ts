@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import * as z from 'zod';
 import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { SchemaFault } from '../../../../src/cluster/rpc/serving/schema-check.js';
-import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

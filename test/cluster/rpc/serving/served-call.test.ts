@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { Observable } from 'rxjs';
 import { CallScope } from '../../../../src/cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { LiveList } from '../../../../src/core/collections/live-list.js';
+import { LiveList } from '../../../../src/base/collections/live-list.js';
 import type { ServedMethod } from '../../../../src/cluster/rpc/serving/registration.js';
 import { type AnswerPort, ServedCall } from '../../../../src/cluster/rpc/serving/served-call.js';
 import type { CallOptions } from '../../../../src/cluster/rpc/service-types.js';
 import { TurnClock } from '../../../../src/cluster/rpc/turn-clock.js';
-import { TimerWheel } from '../../../../src/core/time/timer-wheel.js';
+import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
 import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../../src/core/errors.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import { CallChecker } from '../../../../src/cluster/rpc/sim/call-checker.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { OwnPart } from '../../../../src/cluster/table/machine/own-part.js';
 import { ReaderCursor } from '../../../../src/cluster/table/machine/reader-cursor.js';
 import { tableLimits } from '../../../../src/cluster/table/machine/table-limits.js';
-import { ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
 
 describe('the cursor of a reader', () => {
   it('looks at few revisions for one chunk, also if later ones have replaced them', () => {

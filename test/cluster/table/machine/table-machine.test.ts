@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader } from '../../../../src/core/bytes.js';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { ByteReader } from '../../../../src/base/bytes.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import type { TableEffects } from '../../../../src/cluster/table/machine/table-effects.js';
 import { TableMachine } from '../../../../src/cluster/table/machine/table-machine.js';
 import { tableLimits, type TableLimits } from '../../../../src/cluster/table/machine/table-limits.js';

@@ -1,6 +1,6 @@
 /** What every built-in end promises when a message or its server is bad. An end joins with one call of `checkContract` in a test file. */
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import { addsUp } from '../../../../src/features/bridges/sim/bridge-checker.js';
 import type { EndRig } from '../ends/end-rig.js';

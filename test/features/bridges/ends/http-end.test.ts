@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { toJson } from '../../../../src/core/plain-json.js';
+import { toJson } from '../../../../src/base/plain-json.js';
 import { toError } from '../../../../src/features/bridges/ends/http/http-refusals.js';
 import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { EndRig, guideFile, readTls, startMs, tlsFiles } from './end-rig.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { escape, format } from 'mysql2';
-import { countSteps, finishNow, type Sliced } from '../../../../src/core/time/slices.js';
+import { countSteps, finishNow, type Sliced } from '../../../../src/base/time/slices.js';
 import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.js';
 import { createInfluxFormat } from '../../../../src/features/bridges/ends/http/influx-format.js';
 import { toCell, toLongCell } from '../../../../src/features/bridges/ends/sql/cells.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Outcome } from '../../../../src/features/bridges/ends/outcome.js';
-import type { Clock } from '../../../../src/core/clock.js';
+import type { Clock } from '../../../../src/base/clock.js';
 import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.js';
 
 /** Sends a batch to a server that refuses each request with a bad message. A request takes 1 ms. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { Producer } from 'rocketmq-client-nodejs';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { BridgeCounters } from '../../../../src/features/bridges/api/bridge-results.js';
 import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from './end-rig.js';

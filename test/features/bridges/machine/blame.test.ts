@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { noProgress } from '../../../../src/features/bridges/machine/progress.js';
 import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
-import { drawUnit, SeededRandom } from '../../../../src/core/random.js';
+import { drawUnit, SeededRandom } from '../../../../src/base/random.js';
 
 /** A window, and a server that takes a whole batch or nothing. Messages are known by their sequences. */
 class Bench {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import {
   bytesToProgress,
   fitProgress,

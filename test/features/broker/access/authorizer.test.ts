@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { IConnectPacket } from 'mqtt-packet';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { allRights } from '../../../../src/features/broker/access.js';
 import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
 import { AskedRights, type Authorizer, type Ruling } from '../../../../src/features/broker/access/asked-rights.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
-import { after } from '../../../../src/core/clock.js';
+import { after } from '../../../../src/base/clock.js';
 import { createAdmissionLayer } from '../../../../src/features/broker/admission/admission-layer.js';
 import { handshakesReadMax } from '../../../../src/io/transport/throttled-handshakes.js';
 import { LoginQueue } from '../../../../src/features/broker/admission/login-queue.js';

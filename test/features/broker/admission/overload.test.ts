@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../../src/core/clock.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { after } from '../../../../src/base/clock.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import type { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
 import type { DeviceCommandOptions, Devices } from '../../../../src/features/devices/api.js';
 import type { DeviceClientHandlers } from '../../../../src/features/devices/api/device.js';

@@ -1,5 +1,5 @@
-import { readField } from '../../../../src/core/errors.js';
-import { type LogFields, silentLogger } from '../../../../src/core/logger.js';
+import { readField } from '../../../../src/base/errors.js';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import { createBrokerDevices } from '../../../../src/features/broker/devices/broker-devices.js';
 import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';

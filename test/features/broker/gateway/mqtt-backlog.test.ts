@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { Pending } from '../../../../src/core/pending.js';
+import { Pending } from '../../../../src/base/pending.js';
 import type { MessageOutcome } from '../../../../src/features/devices/api/device.js';
 import { MqttFixture } from './mqtt-fixture.js';
 

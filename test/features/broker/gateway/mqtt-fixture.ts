@@ -1,6 +1,6 @@
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
 import { MemoryNetwork } from '../../../../src/io/transport/memory-network.js';
-import { type LogFields, silentLogger } from '../../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.js';
 import { MqttServer } from '../../../../src/features/broker/gateway/mqtt-server.js';
 import type { Connection } from '../../../../src/io/transport/connections.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { isPublishTopic } from '../../../../src/features/broker/gateway/mqtt-packets.js';
 import { connectPacket, MqttFixture } from './mqtt-fixture.js';
 import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { generate } from 'mqtt-packet';
 import { checkPublishOptions } from '../../../../src/cluster/bus/publish-options.js';
-import { headersBytesMax, headersMax } from '../../../../src/core/limits.js';
+import { headersBytesMax, headersMax } from '../../../../src/base/limits.js';
 import { propertiesToHeaders } from '../../../../src/features/broker/gateway/mqtt-packets.js';
 import { countHop } from '../../../../src/features/rules/rule-hops.js';
 import { ruleMessage } from '../../../../src/testing/conformance/rule-node.js';

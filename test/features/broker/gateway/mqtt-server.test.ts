@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { Packet } from 'mqtt-packet';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { MqttServer } from '../../../../src/features/broker/gateway/mqtt-server.js';
 import type {
   Admission,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { DeviceSessions } from '../../../../src/features/broker/gateway/device-sessions.js';
 import { createMqttCounters } from '../../../../src/features/broker/gateway/mqtt-counters.js';
 import type { DeviceClient } from '../../../../src/features/devices/api/device.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { hashSync } from 'bcryptjs';
-import { must } from '../../../../src/core/assert.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { must } from '../../../../src/base/assert.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { findPasswordCheck } from '../../../../src/features/broker/logins/password-hashes.js';
 
 describe('a hash of bcrypt', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
 import { apply, createSlot, messageOf, sampleCommands, startMs } from './slot-fixture.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { countSteps } from '../../../../src/core/time/slices.js';
+import { countSteps } from '../../../../src/base/time/slices.js';
 import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
 import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
 import { toEnvelope } from '../../../../src/features/broker/machine/slot/slot-delayed.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { emptyBytes } from '../../../../src/core/bytes.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { emptyBytes } from '../../../../src/base/bytes.js';
 import type { Delivery } from '../../../../src/features/broker/machine/delivery.js';
 import { Router } from '../../../../src/features/broker/machine/router.js';
 import type { ClientSession, Subscription } from '../../../../src/features/broker/machine/session.js';

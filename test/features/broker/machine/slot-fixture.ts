@@ -1,8 +1,8 @@
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import assert from 'node:assert/strict';
 import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
 import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { StoredSubscribers } from '../../../../src/features/broker/cluster/stored-subscribers.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { bytesToText } from '../../../../src/core/text.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
+import { bytesToText } from '../../../../src/base/text.js';
 import { RemoteSession } from '../../../../src/features/broker/machine/remote-session.js';
 import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
 import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import type { RebalanceReport, RebalanceRequest } from '../../../../src/features/broker/admin-rows.js';
 import { brokerContract } from '../../../../src/features/broker/operations.js';
 import { nodes, total } from '../cluster-fixture.js';

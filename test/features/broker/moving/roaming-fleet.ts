@@ -1,6 +1,6 @@
-import { after } from '../../../../src/core/clock.js';
-import { every } from '../../../../src/core/time/every.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { after } from '../../../../src/base/clock.js';
+import { every } from '../../../../src/base/time/every.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
 import { nodes } from '../cluster-fixture.js';

@@ -7,7 +7,7 @@ import {
   onlinePattern,
   onlineTopic,
 } from '../../../../src/features/devices/api/device-topic.js';
-import { parsePattern, readCaptures, segmentToText } from '../../../../src/core/topic.js';
+import { parsePattern, readCaptures, segmentToText } from '../../../../src/base/topic.js';
 import { anyCharacter } from '../../../any-character.js';
 
 const name = fc.string({ minLength: 1, maxLength: 64, unit: anyCharacter });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { errorText, withoutCode } from '../../../../src/core/errors.js';
+import { errorText, withoutCode } from '../../../../src/base/errors.js';
 import type { ProductModel } from '../../../../src/features/devices/api/product.js';
 import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
 import { StrayTexts } from '../../../../src/features/devices/commands/setting-cells.js';

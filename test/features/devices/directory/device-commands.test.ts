@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
-import { ClusterError, mayHaveRun, readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { ClusterError, mayHaveRun, readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
 import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import type { DevicePage, DeviceQuery } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';

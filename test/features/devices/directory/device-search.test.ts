@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import type { LoginDeps } from '../../../../src/features/broker/logins/login-deps.js';
 import { createTokenLogin } from '../../../../src/features/broker/logins/token-login.js';
 import { limitGuesses } from '../../../../src/features/devices/api/limit-guesses.js';

@@ -1,4 +1,4 @@
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { pickRandom, type Random, SeededRandom } from '../../../../src/core/random.js';
+import { pickRandom, type Random, SeededRandom } from '../../../../src/base/random.js';
 import type { DeviceInfo, Devices } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';

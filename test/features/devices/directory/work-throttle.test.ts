@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { after } from '../../../../src/core/clock.js';
+import { after } from '../../../../src/base/clock.js';
 import { WorkThrottle } from '../../../../src/features/devices/directory/work-throttle.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

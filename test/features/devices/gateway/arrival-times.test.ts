@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { WallMs } from '../../../../src/core/clock.js';
-import { readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import type { WallMs } from '../../../../src/base/clock.js';
+import { readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { DecodedItem } from '../../../../src/features/devices/api/device.js';
 import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../../src/core/text.js';
+import { bytesToText, textToBytes } from '../../../../src/base/text.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import type { DeviceRef, TransportMessage } from '../../../../src/features/devices/api/device.js';
 import { checkDeviceProtocol } from '../../../../src/testing/conformance/device-protocol.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { DecodedItem } from '../../../../src/features/devices/api/device.js';
 import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { startFleet, watchTopics } from '../directory/fleet-fixture.js';
 

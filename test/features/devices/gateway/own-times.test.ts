@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
 import { createTimeFinder } from '../../../../src/features/devices/models/own-time.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import type { Decoded, DeviceClient, DirectoryQuestion } from '../../../../src/features/devices/api/device.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { ThingsBoardProtocol } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-protocol.js';

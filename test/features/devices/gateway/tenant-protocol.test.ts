@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.js';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
 import { hostOf } from '../../../../src/host/host-of.js';

@@ -1,8 +1,8 @@
 import { deepEqual, equal, match, ok, rejects, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import { readProductInSlices } from '../../../../src/features/devices/models/read-product.js';
 import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';

@@ -1,5 +1,5 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { ComponentContext } from '../../../../src/features/devices/network/clients/component-context.js';
 import { RequestClient } from '../../../../src/features/devices/network/clients/request-client.js';
 import { RequestClients } from '../../../../src/features/devices/network/clients/request-clients.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createDeviceSet, findOwnFilter, findOwnMqttTopic, hasTopic } from '../../../../src/cluster/access/scope.js';
 import { TopicOwners } from '../../../../src/cluster/access/topic-owners.js';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { listBrokerTopics } from '../../../../src/features/devices/api/protocol-topics.js';
 import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.js';
 import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import { loadProvisioner, withProvisioning } from '../../../../src/features/devices/api/provisioning.js';

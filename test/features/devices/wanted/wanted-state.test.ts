@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import type { DeviceFilter } from '../../../../src/features/devices/api.js';
 import { deviceServices } from '../../../../src/features/devices/api/device-services.js';
 import { hostOf } from '../../../../src/host/host-of.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../../src/core/assert.js';
-import { PushQueue } from '../../../../src/core/collections/push-queue.js';
-import { readField } from '../../../../src/core/errors.js';
+import { must } from '../../../../src/base/assert.js';
+import { PushQueue } from '../../../../src/base/collections/push-queue.js';
+import { readField } from '../../../../src/base/errors.js';
 import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
 import { concernsOf } from '../../../../src/host/concerns.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { Quotas } from '../../../../src/cluster/access/machine/quotas.js';
-import { PushQueue } from '../../../../src/core/collections/push-queue.js';
+import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { EdgePair } from '../edge-pair.js';

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { drawUnit, type Random } from '../../../../src/core/random.js';
+import { drawUnit, type Random } from '../../../../src/base/random.js';
 import type { HistoryValue } from '../../../../src/features/history/api.js';
 import { type Column, ColumnsBuilder } from '../../../../src/features/history/blocks/columns.js';
 

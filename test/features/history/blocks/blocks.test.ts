@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/core/bytes.js';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryEntry, HistoryValue } from '../../../../src/features/history/api.js';
 import { endBlock } from '../../../../src/features/history/blocks/block-frame.js';
 import {
@@ -18,7 +18,7 @@ import {
   decodeHours as decodeSomeHours,
   encodeCompleteHours,
 } from '../../../../src/features/history/blocks/hour-block.js';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { decodeHours, encodeHours, mergeHours, shortenHours } from './whole-hours.js';
 import {
   decodeReadings,

@@ -1,5 +1,5 @@
 /** The functions for blocks of hours, without their pauses. */
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { Column } from '../../../../src/features/history/blocks/columns.js';
 import * as sliced from '../../../../src/features/history/blocks/hour-block.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { must } from '../../../../src/core/assert.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { must } from '../../../../src/base/assert.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { loadBridges } from '../../../../src/features/bridges/load-bridges.js';
 import { bytesToProgress, progressToBytes } from '../../../../src/features/bridges/machine/progress.js';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';

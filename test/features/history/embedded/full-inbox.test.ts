@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { CancelSource } from '../../../../src/core/cancel.js';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { must } from '../../../../src/base/assert.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';

@@ -5,7 +5,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.js';
 import type { DeviceSummaries } from '../../../../src/features/history/history-store.js';
 import { neverCancelled, runSimHistory, SimHistoryCounts } from '../../../../src/features/history/sim/sim-history.js';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

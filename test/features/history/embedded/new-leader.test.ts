@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { Pending } from '../../../../src/core/pending.js';
+import { must } from '../../../../src/base/assert.js';
+import { Pending } from '../../../../src/base/pending.js';
 import type { HistoryCompleteness } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';

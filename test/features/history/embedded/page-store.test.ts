@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';

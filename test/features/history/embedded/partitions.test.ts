@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { pickRandom, SeededRandom } from '../../../../src/core/random.js';
-import { topicSegment } from '../../../../src/core/topic.js';
+import { must } from '../../../../src/base/assert.js';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
+import { topicSegment } from '../../../../src/base/topic.js';
 import type { History, HistoryPage, HistoryQuery } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findDevicePartition } from '../../../../src/features/history/embedded/partitions.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { pickRandom, SeededRandom } from '../../../../src/core/random.js';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { move } from '../../../../src/features/history/query/corrections.js';

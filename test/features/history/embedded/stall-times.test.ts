@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { must } from '../../../../src/base/assert.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';

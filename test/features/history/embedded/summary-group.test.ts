@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.js';
 import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';

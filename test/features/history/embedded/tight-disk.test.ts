@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { silentLogger } from '../../../../src/core/logger.js';
-import { Pending } from '../../../../src/core/pending.js';
+import { must } from '../../../../src/base/assert.js';
+import { silentLogger } from '../../../../src/base/logger.js';
+import { Pending } from '../../../../src/base/pending.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';

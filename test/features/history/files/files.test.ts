@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { strFromU8, strToU8, unzipSync, zipSync } from 'fflate';
-import { timeToText } from '../../../../src/core/date-text.js';
+import { timeToText } from '../../../../src/base/date-text.js';
 import { openDeviceFile } from '../../../../src/features/devices/commands/import-devices.js';
 import { checkSettings } from '../../../../src/features/devices/models/check-settings.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';

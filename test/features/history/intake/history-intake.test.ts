@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { matchesSegments, parsePattern, topicToSegments } from '../../../../src/core/topic.js';
+import { matchesSegments, parsePattern, topicToSegments } from '../../../../src/base/topic.js';
 import { reportTopic } from '../../../../src/features/devices/api/device-topic.js';
 import { findName } from '../../../../src/features/devices/api/device-names.js';
 import {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import { toTenantBus } from '../../../../src/cluster/access/tenant-bus.js';
 import type { HistoryEntry } from '../../../../src/features/history/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

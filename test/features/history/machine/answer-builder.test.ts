@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
 import { ColumnsBuilder, sliceColumns } from '../../../../src/features/history/blocks/columns.js';
 import { DeviceSummarizer, hoursSuffice } from '../../../../src/features/history/blocks/device-summarizer.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
 import type { StoreQuery, StoreSelection } from '../../../../src/features/history/history-store.js';
 import type { Summary } from '../../../../src/features/history/machine/summary.js';

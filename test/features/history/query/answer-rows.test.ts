@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import { listRowsInSlices } from '../../../../src/features/history/query/answer-rows.js';
 
 describe('history: the rows of a long answer', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../../src/core/cancel.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
 import type { DeviceInfo } from '../../../../src/features/devices/api.js';
 import { matches } from '../../../../src/features/devices/directory/device-info.js';
 import type { HistoryEntry, HistoryPage, HistoryPoint } from '../../../../src/features/history/api.js';

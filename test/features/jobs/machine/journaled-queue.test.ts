@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { must } from '../../../../src/base/assert.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { entryToText, findEntry, readBodies } from '../../../../src/features/jobs/machine/journal-entry.js';
 import { JournaledQueue, type SentChange } from '../../../../src/features/jobs/machine/journaled-queue.js';
 import { createRun, recordToText } from '../../../../src/features/jobs/machine/run-records.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { must } from '../../../../src/base/assert.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import type { JobHandler, JobOptions, JobRun, Jobs } from '../../../../src/features/jobs/api.js';
 import { jobs as jobsFeature } from '../../../../src/features/jobs/feature.js';
 import { jobsContract } from '../../../../src/features/jobs/wires.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
 import type { DeviceFacts, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
 import {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ClusterError } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { ClusterError } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
 import { devices as devicesFeature } from '../../../../src/features/devices/feature.js';

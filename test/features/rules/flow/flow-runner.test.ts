@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { toJson } from '../../../../src/core/plain-json.js';
+import { toJson } from '../../../../src/base/plain-json.js';
 import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.js';
 import type { RuleCounters } from '../../../../src/features/rules/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
 import { aggregateKinds } from '../../../../src/features/rules/machine/aggregates.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';

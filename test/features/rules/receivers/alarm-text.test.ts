@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
-import { utf8Length } from '../../../../src/core/text.js';
+import { utf8Length } from '../../../../src/base/text.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { alarmsToText, alarmsToTitle, cutText } from '../../../../src/features/rules/receivers/alarm-text.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { CancelSource } from '../../../../src/core/cancel.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import type { Mail } from '../../../../src/features/rules/api/rule-services.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
 import { sendMail } from '../../../../src/features/rules/cluster/send-mail.js';

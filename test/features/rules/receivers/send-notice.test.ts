@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
-import { CancelSource } from '../../../../src/core/cancel.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
 import type { HttpAnswer, HttpRequest, Mail } from '../../../../src/features/rules/api/rule-services.js';
 import {
   documentToSettings,
@@ -10,7 +10,7 @@ import { sendNotice } from '../../../../src/features/rules/receivers/send-notice
 import { createTrialServices } from '../../../../src/features/rules/trial/trial-services.js';
 import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import { receiverResource } from '../../../../src/features/rules/receivers/options.js';
 import { parse } from 'yaml';
 import { Simulator } from '../../../../src/testing/simulator.js';

@@ -7,7 +7,7 @@ import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/ma
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { adaptState, shiftState } from '../../../../src/features/rules/machine/move-state.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
-import { ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
 

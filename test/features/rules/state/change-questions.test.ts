@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { must } from '../../../../src/base/assert.js';
+import { readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';

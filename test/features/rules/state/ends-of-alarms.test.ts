@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../../src/core/assert.js';
-import { after as later } from '../../../../src/core/clock.js';
+import { must } from '../../../../src/base/assert.js';
+import { after as later } from '../../../../src/base/clock.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ByteWriter } from '../../../../src/core/bytes.js';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { describeFlow } from '../../../../src/features/rules/check/describe-flow.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';

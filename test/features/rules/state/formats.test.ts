@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
 import { KeyState, OpenWindow } from '../../../../src/features/rules/machine/key-state.js';
 import { WakeList } from '../../../../src/features/rules/machine/wake-list.js';

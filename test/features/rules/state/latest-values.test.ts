@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { LatestValues } from '../../../../src/features/rules/state/latest-values.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from './local-rule.js';

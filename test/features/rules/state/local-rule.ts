@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { after, type Clock, toWallMs } from '../../../../src/core/clock.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { after, type Clock, toWallMs } from '../../../../src/base/clock.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../../../../src/features/rules/runner-options.js';
 import type { RuleCluster, RuleHost } from '../../../../src/features/rules/state/rule-host.js';

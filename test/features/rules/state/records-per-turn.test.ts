@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { Pending } from '../../../../src/core/pending.js';
+import { Pending } from '../../../../src/base/pending.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
 import {

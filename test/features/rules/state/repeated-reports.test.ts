@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { orderHeader } from '../../../../src/core/report-order.js';
+import { must } from '../../../../src/base/assert.js';
+import { orderHeader } from '../../../../src/base/report-order.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { after } from '../../../../src/core/clock.js';
+import { after } from '../../../../src/base/clock.js';
 import { rulesScenario } from '../../../../src/features/rules/sim/rules-scenario.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { after, type CancelTimer, type Clock, toWallMs } from '../../../../src/core/clock.js';
-import { readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { after, type CancelTimer, type Clock, toWallMs } from '../../../../src/base/clock.js';
+import { readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.js';
 import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { zoneToOffsets } from '../../../../src/core/time/zone-offsets.js';
+import { zoneToOffsets } from '../../../../src/base/time/zone-offsets.js';
 import { dayMs, WindowCalendar } from '../../../../src/features/rules/machine/window-calendar.js';
 import { head, LocalRule } from './local-rule.js';
 

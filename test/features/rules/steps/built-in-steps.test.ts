@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../../src/core/cancel.js';
-import { ClusterError } from '../../../../src/core/errors.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
+import { ClusterError } from '../../../../src/base/errors.js';
 import { hopsHeader } from '../../../../src/features/rules/rule-hops.js';
 import { createRuleCounters } from '../../../../src/features/rules/rule-counters.js';
 import { command } from '../../../../src/features/rules/steps/command.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
+import { readField } from '../../../../src/base/errors.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../../src/features/rules/rule-fault.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { TotalPlan } from '../../../../src/features/rules/machine/rule-plan.js';
 import { TotalTable } from '../../../../src/features/rules/totals/total-table.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { CancelSource } from '../../../../src/core/cancel.js';
-import { toWallMs } from '../../../../src/core/clock.js';
-import { parsePattern } from '../../../../src/core/topic.js';
+import { CancelSource } from '../../../../src/base/cancel.js';
+import { toWallMs } from '../../../../src/base/clock.js';
+import { parsePattern } from '../../../../src/base/topic.js';
 import { PastEvents } from '../../../../src/features/rules/trial/past-events.js';
 import { ask } from '../../../../src/host/operations/ask-nodes.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';

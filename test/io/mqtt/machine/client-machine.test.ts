@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { SeededRandom } from '../../../../src/core/random.js';
+import { SeededRandom } from '../../../../src/base/random.js';
 import { ClientMachine } from '../../../../src/io/mqtt/machine/client/client-machine.js';
 
 const encode = (packet: Packet): Buffer => generate(packet, { protocolVersion: 5 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { matchesSegments, topicToSegments } from '../../../../src/core/topic.js';
+import { matchesSegments, topicToSegments } from '../../../../src/base/topic.js';
 import { filterToPattern, findBusTopic, findMqttTopic } from '../../../../src/io/mqtt/machine/topic-map.js';
 import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
 import { matchesFilter, parseFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { array, assert as assertProperty, boolean, nat, property, tuple } from 'fast-check';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { hasRecords, RecordCursor, sliceRecords } from '../../../../src/io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../../../src/io/storage/machine/record-writer.js';
 import { removeRecords } from '../../../../src/io/storage/machine/remove-records.js';

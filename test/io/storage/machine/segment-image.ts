@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { textToBytes } from '../../../../src/core/text.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { readSegmentHeader } from '../../../../src/io/storage/machine/layout.js';
 import { PendingBatch } from '../../../../src/io/storage/machine/pending-batch.js';
 import { readBatch } from '../../../../src/io/storage/machine/read-batch.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { chooseAvoided, Degradation } from '../../../../src/state/placement/machine/degradation.js';
 
 describe('the judgment of a node about itself', () => {

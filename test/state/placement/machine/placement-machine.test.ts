@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { noHistory } from '../../../../src/state/placement/machine/history.js';
 import { endsPartial } from '../../../../src/state/placement/machine/partial-terms.js';
 import { PlacementNet } from './placement-net.js';

@@ -1,6 +1,6 @@
-import { after } from '../../../../src/core/clock.js';
-import { bytesToText, textToBytes } from '../../../../src/core/text.js';
-import type { Random } from '../../../../src/core/random.js';
+import { after } from '../../../../src/base/clock.js';
+import { bytesToText, textToBytes } from '../../../../src/base/text.js';
+import type { Random } from '../../../../src/base/random.js';
 import { OwnerDirectory } from '../../../../src/state/placement/machine/owner-directory.js';
 import { PlacementMachine, tickMs } from '../../../../src/state/placement/machine/placement-machine.js';
 import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.js';

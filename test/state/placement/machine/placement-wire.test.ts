@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ByteReader, ByteWriter } from '../../../../src/core/bytes.js';
-import type { Random } from '../../../../src/core/random.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
+import type { Random } from '../../../../src/base/random.js';
 import { History } from '../../../../src/state/placement/machine/history.js';
 import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.js';
 import {

@@ -1,5 +1,5 @@
-import { after } from '../../../../src/core/clock.js';
-import { findRandom, type Random } from '../../../../src/core/random.js';
+import { after } from '../../../../src/base/clock.js';
+import { findRandom, type Random } from '../../../../src/base/random.js';
 import { type NetNode, PlacementNet } from './placement-net.js';
 
 /**

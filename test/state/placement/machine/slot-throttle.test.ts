@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { SlotThrottle } from '../../../../src/state/placement/machine/slot-throttle.js';
 
 /** Returns a function that ticks after a pause, with so many slots that wait, and returns how many of them begin. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { StateChange, StateStore } from '../../../../src/io/storage/state-store.js';
 import type { PlacementRole } from '../../../../src/state/placement/api.js';
 import { noHistory } from '../../../../src/state/placement/machine/history.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.js';
 import type { StateStore } from '../../../../src/io/storage/state-store.js';
 import { noHistory } from '../../../../src/state/placement/machine/history.js';
 import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.js';
 import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
 import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';

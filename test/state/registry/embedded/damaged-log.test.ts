@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';
 
 const hourMs = 3_600_000;

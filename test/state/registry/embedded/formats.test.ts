@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../../src/io/nodejs/node-clock.js';
 import { openFolderAt } from '../../../../src/io/nodejs/node-storage.js';

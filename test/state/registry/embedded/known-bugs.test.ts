@@ -1,6 +1,6 @@
 /** Bugs that other stores have shipped. Those of Raft itself are in test/state/registry/machine/raft/known-bugs.test.ts. */
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { TokenFence } from '../../../../src/index.js';
 import { SimFile } from '../../../../src/io/storage/sim/sim-file.js';
 import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/core/errors.js';
-import { silentLogger } from '../../../../src/core/logger.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { readField } from '../../../../src/base/errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { findOpening } from '../../../../src/host/readiness.js';
 import {
   ClusterError,

@@ -1,4 +1,4 @@
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import type { NodeOptions } from '../../../../src/index.js';
 import { VoterLinks } from '../../../../src/node/connect-registry.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
+import { must } from '../../../../src/base/assert.js';
 import { findOpening } from '../../../../src/host/readiness.js';
 import type { Connections } from '../../../../src/io/transport/connections.js';
 import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../../src/core/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.js';
 import { type Answer, decodeAnswers, writeAnswer } from '../../../../src/state/registry/machine/answers.js';
 import { isWithin } from '../../../../src/state/registry/machine/key-tree.js';
 import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.js';

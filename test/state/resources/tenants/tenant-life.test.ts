@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { must } from '../../../../src/core/assert.js';
-import { type Logger, silentLogger } from '../../../../src/core/logger.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { must } from '../../../../src/base/assert.js';
+import { type Logger, silentLogger } from '../../../../src/base/logger.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { filesRef } from '../../../../src/features/files/files-ref.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
 import { hostOf } from '../../../../src/host/host-of.js';

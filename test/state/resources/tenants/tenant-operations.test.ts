@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../../src/core/clock.js';
-import { readField } from '../../../../src/core/errors.js';
+import { toWallMs } from '../../../../src/base/clock.js';
+import { readField } from '../../../../src/base/errors.js';
 import { makeCommandLine } from '../../../cli/cli-fixture.js';
 import { typeCommand } from '../../../cli/sim-command.js';
 import { publish, TenantSite } from '../../../cluster/access/tenant-site.js';

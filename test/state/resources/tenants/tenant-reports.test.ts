@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { toWallMs } from '../../../../src/core/clock.js';
-import { textToBytes } from '../../../../src/core/text.js';
+import { must } from '../../../../src/base/assert.js';
+import { toWallMs } from '../../../../src/base/clock.js';
+import { textToBytes } from '../../../../src/base/text.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { usageOf } from '../../../../src/host/node-usage.js';
 import type { AuditReport, QuotaReport, UsageReport } from '../../../../src/state/resources/tenants/tenant-wires.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { Concerns } from '../../../../src/host/concerns.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createLogger } from '../../../../src/core/logger.js';
+import { createLogger } from '../../../../src/base/logger.js';
 import type { ConsumerOptions, EventStream, StreamSettings } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 

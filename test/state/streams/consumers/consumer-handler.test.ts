@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import type { EventStream, StreamEvent } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 

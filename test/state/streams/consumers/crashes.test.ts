@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { firstValueFrom, from } from 'rxjs';
-import { type LogFields, silentLogger } from '../../../../src/core/logger.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/index.js';
 import type { EventStream } from '../../../../src/state/streams/api.js';

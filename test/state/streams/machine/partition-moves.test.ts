@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { pickRandom, SeededRandom } from '../../../../src/core/random.js';
+import { must } from '../../../../src/base/assert.js';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
 import { findPartitionMove } from '../../../../src/state/streams/machine/partition-moves.js';
 
 /** The first letter of a node is its zone. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/core/assert.js';
-import { findTopicPartition, listPartitions } from '../../../../src/core/partition.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { must } from '../../../../src/base/assert.js';
+import { findTopicPartition, listPartitions } from '../../../../src/base/partition.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import type { StreamEvent } from '../../../../src/state/streams/api.js';

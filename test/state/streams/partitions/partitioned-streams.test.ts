@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { defineEvent } from '../../../../src/cluster/bus/define-event.js';
-import { must } from '../../../../src/core/assert.js';
-import { findKeyPartition } from '../../../../src/core/partition.js';
-import { sleep } from '../../../../src/core/time/waiting.js';
+import { must } from '../../../../src/base/assert.js';
+import { findKeyPartition } from '../../../../src/base/partition.js';
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { partitionsCapability } from '../../../../src/host/member-traits.js';
 import type { EventStream, Streams, StreamSettings } from '../../../../src/state/streams/api.js';

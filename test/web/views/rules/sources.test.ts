@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { topicSegment } from '../../../../src/core/topic.js';
+import { topicSegment } from '../../../../src/base/topic.js';
 import {
   conditionToWords,
   findDeviceSource,

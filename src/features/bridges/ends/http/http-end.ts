@@ -1,7 +1,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { LimitedLog } from '../../../../core/limited-log.js';
+import { LimitedLog } from '../../../../base/limited-log.js';
 import type {
   BridgeContext,
   BridgeEnd,

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
-import type { Sliced } from '../../../../core/time/slices.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import { toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';

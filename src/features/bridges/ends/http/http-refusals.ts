@@ -1,5 +1,5 @@
-import { ClusterError, errorText, readField } from '../../../../core/errors.js';
-import { toJson } from '../../../../core/plain-json.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.js';
+import { toJson } from '../../../../base/plain-json.js';
 import type { HttpAnswer } from '../../../../io/http-client/http-client.js';
 import type { Refusal } from '../outcome.js';
 

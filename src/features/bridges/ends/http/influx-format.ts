@@ -1,8 +1,8 @@
-import { BoundedMap } from '../../../../core/collections/bounded-map.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { isLongInteger } from '../../../../core/parse-json.js';
-import { countSteps, type IsFull, type Sliced } from '../../../../core/time/slices.js';
-import { leavesOf } from '../../../../core/value-paths.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { isLongInteger } from '../../../../base/parse-json.js';
+import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.js';
+import { leavesOf } from '../../../../base/value-paths.js';
 import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';

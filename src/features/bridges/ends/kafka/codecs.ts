@@ -2,8 +2,8 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { CompressionAlgorithmValue } from '@platformatic/kafka';
-import { ByteReader } from '../../../../core/bytes.js';
-import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import { ByteReader } from '../../../../base/bytes.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import { toBuffer } from '../clients.js';
 import { readLz4Frame } from '../lz4-frame.js';
 import type { Kafka } from './kafka-client.js';

@@ -1,5 +1,5 @@
 import type { Connection, Reader, Writer } from '@platformatic/kafka';
-import { ClusterError } from '../../../../core/errors.js';
+import { ClusterError } from '../../../../base/errors.js';
 import { describeCode, type Kafka } from './kafka-client.js';
 
 /** Where a partition is read. */

@@ -1,5 +1,5 @@
 import type * as Library from '@platformatic/kafka';
-import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import type { BridgeContext } from '../../api/bridge.js';
 
 /** The loaded client library. */

@@ -1,7 +1,7 @@
 import type { Broker, ConnectionPool, Consumer } from '@platformatic/kafka';
-import { emptyBytes } from '../../../../core/bytes.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { sleep } from '../../../../core/time/waiting.js';
+import { emptyBytes } from '../../../../base/bytes.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { sleep } from '../../../../base/time/waiting.js';
 import type { ReceivedMessage } from '../../api/bridge.js';
 import { toBuffer } from '../clients.js';
 import { groupBy } from '../outcome.js';

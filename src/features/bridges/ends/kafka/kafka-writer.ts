@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { Broker, CompressionAlgorithmValue, Producer, ProducerInfo } from '@platformatic/kafka';
-import { ClusterError, errorText, readField, withoutCode } from '../../../../core/errors.js';
-import { sleep } from '../../../../core/time/waiting.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.js';
+import { sleep } from '../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
 import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';

@@ -1,4 +1,4 @@
-import { ClusterError, errorText, readField, withoutCode } from '../../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.js';
 import type { FetchedPartition } from './fetch-partitions.js';
 import type { Kafka } from './kafka-client.js';
 import { type FetchedBatch, type FetchedRecord, readRecords, splitBatches } from './read-batches.js';

@@ -1,5 +1,5 @@
 import type { Connection, Writer } from '@platformatic/kafka';
-import { readField } from '../../../../core/errors.js';
+import { readField } from '../../../../base/errors.js';
 import { groupBy } from '../outcome.js';
 import type { KafkaClient } from './kafka-client.js';
 

@@ -1,6 +1,6 @@
 /** Reads Kafka's record batches, version 2. The client library cannot read Java's snappy, checks no CRC, and has no limit for decoded bytes. */
-import { ByteReader } from '../../../../core/bytes.js';
-import { ClusterError } from '../../../../core/errors.js';
+import { ByteReader } from '../../../../base/bytes.js';
+import { ClusterError } from '../../../../base/errors.js';
 import { codecNames, decompress } from './codecs.js';
 import type { Kafka } from './kafka-client.js';
 import { batchHeadBytes } from './record-batch.js';

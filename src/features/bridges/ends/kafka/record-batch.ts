@@ -1,6 +1,6 @@
 /** Writes Kafka's record batches, version 2. The client library needs several times as long, because it allocates a buffer for each field. */
 import type { CompressionAlgorithmValue, ProducerInfo } from '@platformatic/kafka';
-import { ByteWriter } from '../../../../core/bytes.js';
+import { ByteWriter } from '../../../../base/bytes.js';
 import type { BridgeMessage } from '../../api/bridge.js';
 import { idHeader, positionHeader, toBuffer } from '../clients.js';
 import { codecNames, compress } from './codecs.js';

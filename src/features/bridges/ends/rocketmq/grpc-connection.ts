@@ -1,8 +1,8 @@
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { Clock } from '../../../../core/clock.js';
-import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import type { Clock } from '../../../../base/clock.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import type { BridgeTls } from '../../api/bridge.js';
 import { hostToText } from '../clients.js';
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../../core/errors.js';
+import { ClusterError } from '../../../../base/errors.js';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd } from '../../api/bridge.js';
 import { requireOneHost, requireText, routeOf } from '../clients.js';

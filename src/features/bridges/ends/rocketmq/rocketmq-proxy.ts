@@ -1,7 +1,7 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
-import { within } from '../../../../core/time/waiting.js';
+import { within } from '../../../../base/time/waiting.js';
 import type { Peers } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.js';
 import { firstHost, headersOf } from '../clients.js';

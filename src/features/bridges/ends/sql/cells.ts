@@ -1,9 +1,9 @@
 /** Converts values for the columns of a table, and back. */
 import { isUtf8 } from 'node:buffer';
-import { isBytes } from '../../../../core/data.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { toJson } from '../../../../core/plain-json.js';
-import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import { isBytes } from '../../../../base/data.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { toJson } from '../../../../base/plain-json.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import { toBuffer } from '../clients.js';
 import { readTime } from '../read-time.js';

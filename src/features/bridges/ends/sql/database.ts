@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Sliced } from '../../../../core/time/slices.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import type { Refusal } from '../outcome.js';
 import type { TablePlan } from './table-plan.js';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';

@@ -1,4 +1,4 @@
-import { countSteps, type Sliced } from '../../../../core/time/slices.js';
+import { countSteps, type Sliced } from '../../../../base/time/slices.js';
 import { charactersPerSlice, escapeInSlices } from '../values.js';
 import { weighCell } from './cells.js';
 import type { Cell } from './database.js';

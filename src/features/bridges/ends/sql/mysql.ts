@@ -1,5 +1,5 @@
 import type { FieldPacket } from 'mysql2/promise';
-import { ClusterError, readField } from '../../../../core/errors.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
 import { fillStatement } from './fill-statement.js';

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
 import { createPostgresqlTable, quote } from './postgresql-tables.js';

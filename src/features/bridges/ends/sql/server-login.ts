@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { Logger } from '../../../../core/logger.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { Logger } from '../../../../base/logger.js';
 import { readDatabaseParameters, unusedWarning } from '../../../../io/sql/database-parameters.js';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
 import { readCertificates } from '../../../../io/tls/certificates.js';
 import type { ClientTls, ConnectTls } from '../../../../io/tls/tls-options.js';
-import { withoutUndefined } from '../../../../core/option-checks.js';
+import { withoutUndefined } from '../../../../base/option-checks.js';
 import type { BridgeServer } from '../../api/bridge.js';
 import { firstHost } from '../clients.js';
 

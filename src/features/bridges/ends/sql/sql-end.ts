@@ -1,5 +1,5 @@
 import { Socket } from 'node:net';
-import { ClusterError, errorText } from '../../../../core/errors.js';
+import { ClusterError, errorText } from '../../../../base/errors.js';
 import type {
   BridgeConnector,
   BridgeContext,
@@ -17,7 +17,7 @@ import { RefusedKeys } from './refused-keys.js';
 import { readRowMappings, type RowMapping } from './row-mapping.js';
 import { serverToLogin } from './server-login.js';
 import { SqlTable } from './sql-table.js';
-import type { Logger } from '../../../../core/logger.js';
+import type { Logger } from '../../../../base/logger.js';
 
 /** Writes rows to PostgreSQL or TimescaleDB. */
 export const postgresqlEnd: BridgeEnd = createSqlEnd(loadPostgresql);

@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../../../core/clock.js';
-import { timeToDate } from '../../../../core/date-text.js';
-import { parseJson } from '../../../../core/parse-json.js';
-import { ClusterError, errorText } from '../../../../core/errors.js';
-import { toJson } from '../../../../core/plain-json.js';
-import { countSteps, type Sliced } from '../../../../core/time/slices.js';
+import type { Clock } from '../../../../base/clock.js';
+import { timeToDate } from '../../../../base/date-text.js';
+import { parseJson } from '../../../../base/parse-json.js';
+import { ClusterError, errorText } from '../../../../base/errors.js';
+import { toJson } from '../../../../base/plain-json.js';
+import { countSteps, type Sliced } from '../../../../base/time/slices.js';
 import { finishSoon } from '../../../../io/codec/codec-queue.js';
 import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage } from '../../api/bridge.js';

@@ -1,4 +1,4 @@
-import { isLongInteger } from '../../../../core/parse-json.js';
+import { isLongInteger } from '../../../../base/parse-json.js';
 import type { Cell, ColumnType, Dialect } from './database.js';
 
 /** A clock may be this far ahead, and its times still count. */

@@ -1,6 +1,6 @@
-import { toMonotonicMs } from '../../../../core/clock.js';
+import { toMonotonicMs } from '../../../../base/clock.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
-import { countSteps, type IsFull, type Sliced } from '../../../../core/time/slices.js';
+import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Session } from '../session.js';
 import { memberTerms } from '../shared-group.js';

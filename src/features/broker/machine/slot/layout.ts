@@ -1,5 +1,5 @@
-import { BytePool } from '../../../../core/byte-pool.js';
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+import { BytePool } from '../../../../base/byte-pool.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 
 /** How a value is written and read. `read` never throws: it fails the reader. */
 export interface Layout<T> {

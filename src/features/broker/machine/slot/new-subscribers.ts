@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 
 /**
  * The stored sessions that have subscribed lately, and the retained topics that they have got live since. The node of the connection sends the retained messages

@@ -1,4 +1,4 @@
-import type { Sliced } from '../../../../core/time/slices.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import { encode } from './layout.js';
 import { keyMarks, type PacketUses, recordLayouts } from './records.js';
 import type { SlotJournal } from './slot-journal.js';

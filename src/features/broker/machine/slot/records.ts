@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, sameBytes } from '../../../../core/bytes.js';
+import { type ByteReader, type ByteWriter, sameBytes } from '../../../../base/bytes.js';
 import type { RecordSide } from '../../../../state/placement/api.js';
 import type { DeliveryWishes } from '../delivery.js';
 import type { Qos } from '../../../../io/mqtt/machine/packets.js';

@@ -1,6 +1,6 @@
 import type { Payer } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
-import { findMqttTenant } from '../../../../core/tenant-names.js';
+import { findMqttTenant } from '../../../../base/tenant-names.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { SlotUsage } from './slot-host.js';
 

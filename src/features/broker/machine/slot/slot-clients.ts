@@ -1,4 +1,4 @@
-import type { Sliced } from '../../../../core/time/slices.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
@@ -13,7 +13,7 @@ import type { SlotRecords } from './slot-records.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
 import { findTextCost, heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
-import { findTenant } from '../../../../core/tenant-names.js';
+import { findTenant } from '../../../../base/tenant-names.js';
 import type { SlotUsage } from './slot-host.js';
 
 /** The client ids of one slot: which connection each has, when its will is published, and when its session ends. */

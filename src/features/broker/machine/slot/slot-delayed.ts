@@ -1,8 +1,8 @@
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
-import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
-import { compareKeys, SortedRecords } from '../../../../core/collections/sorted-records.js';
-import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
+import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { decode, encode } from './layout.js';

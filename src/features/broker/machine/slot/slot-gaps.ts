@@ -1,4 +1,4 @@
-import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { StoredMessage } from '../delivery.js';

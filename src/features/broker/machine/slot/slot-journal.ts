@@ -1,7 +1,7 @@
-import { cutForLog } from '../../../../core/log-text.js';
-import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
-import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
-import type { Sliced } from '../../../../core/time/slices.js';
+import { cutForLog } from '../../../../base/log-text.js';
+import { type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
 import {

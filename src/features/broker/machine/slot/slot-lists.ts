@@ -1,4 +1,4 @@
-import { mergeKeys } from '../../../../core/collections/sorted-pages.js';
+import { mergeKeys } from '../../../../base/collections/sorted-pages.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
 import type { Answer, ClientSummary, ListRequest, PeerReply } from './commands.js';

@@ -1,4 +1,4 @@
-import type { Sliced } from '../../../../core/time/slices.js';
+import type { Sliced } from '../../../../base/time/slices.js';
 import { Delivery, type StoredMessage } from '../delivery.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { DropReason, Session, SessionObserver } from '../session.js';

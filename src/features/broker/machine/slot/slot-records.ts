@@ -1,4 +1,4 @@
-import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 
 /** About 1,000 short filters. */
 export const loadStepsPerSlice = 10_000;

@@ -1,6 +1,6 @@
-import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
-import { compareKeys, SortedRecords } from '../../../../core/collections/sorted-records.js';
-import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
+import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';

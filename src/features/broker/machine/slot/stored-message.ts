@@ -1,5 +1,5 @@
-import { assert } from '../../../../core/assert.js';
-import { toMonotonicMs } from '../../../../core/clock.js';
+import { assert } from '../../../../base/assert.js';
+import { toMonotonicMs } from '../../../../base/clock.js';
 import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.js';
 import { readProperties } from '../../../../io/mqtt/machine/read-properties.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../../core/errors.js';
-import { retryPauseMs } from '../../../../core/time/retry.js';
-import { endsInTime, sleep } from '../../../../core/time/waiting.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { retryPauseMs } from '../../../../base/time/retry.js';
+import { endsInTime, sleep } from '../../../../base/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate, Owners } from '../directory-calls.js';

@@ -1,4 +1,4 @@
-import { sameBytes } from '../../../../core/bytes.js';
+import { sameBytes } from '../../../../base/bytes.js';
 import { joinValues, type LastValue, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';

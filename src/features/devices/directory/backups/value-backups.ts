@@ -1,8 +1,8 @@
 import { call, defineService } from '../../../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
-import { Pending } from '../../../../core/pending.js';
-import { AdaptiveTimeout } from '../../../../core/time/adaptive-timeout.js';
-import { sleep, within } from '../../../../core/time/waiting.js';
+import { Pending } from '../../../../base/pending.js';
+import { AdaptiveTimeout } from '../../../../base/time/adaptive-timeout.js';
+import { sleep, within } from '../../../../base/time/waiting.js';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
 import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import { Alarm } from '../../../../core/time/alarm.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { Alarm } from '../../../../base/time/alarm.js';
 import type { Durability, Log, Logs, RecordBatch } from '../../../../io/storage/log.js';
 import { RecordCursor } from '../../../../io/storage/machine/record-cursor.js';
 import type { DirectoryWire } from '../device-record.js';

@@ -1,8 +1,8 @@
 import { throwRefusal } from '../../../../cluster/access/usage.js';
-import { after, type CancelTimer } from '../../../../core/clock.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
-import { dueNowMs } from '../../../../core/time/cautious-time.js';
+import { after, type CancelTimer } from '../../../../base/clock.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
+import { dueNowMs } from '../../../../base/time/cautious-time.js';
 import type { DeviceCommandOutcome } from '../../api.js';
 import { canWait, failure } from '../command-outcome.js';
 import type { CommandSender } from '../command-sender.js';

@@ -2,7 +2,7 @@
  * The inputs of kept commands and the answers to them can be 700,000 objects in one record, and most readers need none of them. So they are cut out
  * of the MessagePack of a large record before it is decoded, and put back after it is encoded. The stored bytes stay the same.
  */
-import { ByteWriter } from '../../../../core/bytes.js';
+import { ByteWriter } from '../../../../base/bytes.js';
 import { MsgpackCursor } from '../../../../io/codec/msgpack-cursor.js';
 import { plainByte } from '../../../../io/codec/msgpack-forms.js';
 

@@ -1,4 +1,4 @@
-import type { SortedPage } from '../../../../core/collections/sorted-pages.js';
+import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
 
 /** Keeps the first `count` of the names that it gets in any order. It holds at most twice as many. */
 export class FirstNames {

@@ -1,4 +1,4 @@
-import type { SortedPage } from '../../../../core/collections/sorted-pages.js';
+import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
 import type { ValuePlace } from '../../../../state/placement/api.js';
 import type { OwnedRecords } from '../owned-records.js';
 import type { WorkThrottle } from '../work-throttle.js';

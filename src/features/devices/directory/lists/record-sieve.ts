@@ -1,6 +1,6 @@
 import { isLabelSelector } from '../../../../cluster/access/scope.js';
-import { findTenant, toClusterName, toOwnName } from '../../../../core/tenant-names.js';
-import { isWellFormed, textToBytes } from '../../../../core/text.js';
+import { findTenant, toClusterName, toOwnName } from '../../../../base/tenant-names.js';
+import { isWellFormed, textToBytes } from '../../../../base/text.js';
 import type { ValuePlace } from '../../../../state/placement/api.js';
 import { isOfTenant, type ScopedQuery } from '../device-info.js';
 import { refToName } from '../device-name.js';

@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../../base/clock.js';
 import type { Overlap } from '../../machine/secret-notes.js';
 
 /** Overlaps that one node waits for. Above it the connections of the oldest one end early, and can log in again. */

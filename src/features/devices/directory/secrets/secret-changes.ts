@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { Secrets } from '../../../../core/secrets.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { Secrets } from '../../../../base/secrets.js';
 import { bytesToHex } from '../../../../io/storage/machine/log-id.js';
 import { changeSecrets, findEnrolRefusal, type SecretChange } from '../../machine/secret-notes.js';
 import type { DeviceRecord } from '../device-record.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { Unlisten } from '../../../../core/listeners.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { Unlisten } from '../../../../base/listeners.js';
 import type { TransportMessage } from '../../api/device.js';
 
 /** A command on its way. The transport that takes it settles it. */

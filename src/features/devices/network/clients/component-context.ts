@@ -1,10 +1,10 @@
-import type { Clock } from '../../../../core/clock.js';
-import type { IpRange } from '../../../../core/ip-range.js';
-import { errorText } from '../../../../core/errors.js';
-import { LimitedLog } from '../../../../core/limited-log.js';
-import { Listeners } from '../../../../core/listeners.js';
-import { forkNext, type Random } from '../../../../core/random.js';
-import { within } from '../../../../core/time/waiting.js';
+import type { Clock } from '../../../../base/clock.js';
+import type { IpRange } from '../../../../base/ip-range.js';
+import { errorText } from '../../../../base/errors.js';
+import { LimitedLog } from '../../../../base/limited-log.js';
+import { Listeners } from '../../../../base/listeners.js';
+import { forkNext, type Random } from '../../../../base/random.js';
+import { within } from '../../../../base/time/waiting.js';
 import type {
   Admission,
   Authenticate,

@@ -1,6 +1,6 @@
-import { bytesToBase64 } from '../../../../core/base64.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { textToBytes } from '../../../../core/text.js';
+import { bytesToBase64 } from '../../../../base/base64.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type {
   ClientEnd,

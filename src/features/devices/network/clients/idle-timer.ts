@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../core/clock.js';
-import { whenOverdue } from '../../../../core/time/when-overdue.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../base/clock.js';
+import { whenOverdue } from '../../../../base/time/when-overdue.js';
 
 /** A deadline that each message moves, without a new timer for each of them. */
 export class IdleTimer {

@@ -1,7 +1,7 @@
-import { type Address, addressToText } from '../../../../core/address.js';
-import { after, type CancelTimer } from '../../../../core/clock.js';
-import { errorText } from '../../../../core/errors.js';
-import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import { type Address, addressToText } from '../../../../base/address.js';
+import { after, type CancelTimer } from '../../../../base/clock.js';
+import { errorText } from '../../../../base/errors.js';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { ClientEnd, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { TurnBudget } from '../../../../core/time/turn-budget.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { TurnBudget } from '../../../../base/time/turn-budget.js';
 import type {
   ClientEnd,
   DeviceClient,

@@ -1,6 +1,6 @@
-import { remoteToSource } from '../../../../core/ip-range.js';
-import { textToBytes } from '../../../../core/text.js';
-import { TurnBudget } from '../../../../core/time/turn-budget.js';
+import { remoteToSource } from '../../../../base/ip-range.js';
+import { textToBytes } from '../../../../base/text.js';
+import { TurnBudget } from '../../../../base/time/turn-budget.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type { Admission, ConnectAttempt } from '../../api/device.js';
 import { type Accept, type ComponentContext, pausedText } from './component-context.js';

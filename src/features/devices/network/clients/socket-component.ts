@@ -1,5 +1,5 @@
-import type { Address } from '../../../../core/address.js';
-import { sleep } from '../../../../core/time/waiting.js';
+import type { Address } from '../../../../base/address.js';
+import { sleep } from '../../../../base/time/waiting.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
 import { throttleDatagrams } from '../../../../io/transport/throttled-datagrams.js';

@@ -1,6 +1,6 @@
 import { generate, type Packet, parse, type ParsedPacket } from 'coap-packet';
-import { after, type CancelTimer } from '../../../../core/clock.js';
-import { errorText } from '../../../../core/errors.js';
+import { after, type CancelTimer } from '../../../../base/clock.js';
+import { errorText } from '../../../../base/errors.js';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { type CoapAnswer, findBlock } from './coap-options.js';

@@ -1,5 +1,5 @@
 import { isRecord } from '../../../../config/faults.js';
-import { textToBytes } from '../../../../core/text.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { TransportMessage } from '../../api/device.js';
 import { valueToCbor } from '../../formats/cbor.js';
 import { findJsonBody } from '../../protocols/payloads.js';

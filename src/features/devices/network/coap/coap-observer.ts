@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { Unlisten } from '../../../../core/listeners.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { Unlisten } from '../../../../base/listeners.js';
 import type { CommandBox, CommandWatcher, WaitingCommand } from '../clients/command-box.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { IdleTimer } from '../clients/idle-timer.js';

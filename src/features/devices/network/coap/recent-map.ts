@@ -1,5 +1,5 @@
-import type { Clock } from '../../../../core/clock.js';
-import { BoundedMap } from '../../../../core/collections/bounded-map.js';
+import type { Clock } from '../../../../base/clock.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 
 /** A map whose entries end after a time. When it is full, it forgets the oldest. */
 export class RecentMap<T> {

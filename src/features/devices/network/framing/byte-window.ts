@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../../core/bytes.js';
+import { emptyBytes } from '../../../../base/bytes.js';
 
 /** Bytes that are added at the end and taken from the start, in one piece. It holds no memory while it is empty. */
 export class ByteWindow {

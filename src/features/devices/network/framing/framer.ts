@@ -1,6 +1,6 @@
-import { emptyBytes, sameBytes } from '../../../../core/bytes.js';
-import { errorText } from '../../../../core/errors.js';
-import { textToBytes } from '../../../../core/text.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
+import { errorText } from '../../../../base/errors.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { Framing, LengthField } from '../../api/device.js';
 import { ByteWindow, joinBytes } from './byte-window.js';
 

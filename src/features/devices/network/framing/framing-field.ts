@@ -1,5 +1,5 @@
-import { isBytes } from '../../../../core/data.js';
-import { optionError } from '../../../../core/option-checks.js';
+import { isBytes } from '../../../../base/data.js';
+import { optionError } from '../../../../base/option-checks.js';
 import {
   boolean,
   bytes,

@@ -1,4 +1,4 @@
-import { sliceToText, textToBytes } from '../../../../core/text.js';
+import { sliceToText, textToBytes } from '../../../../base/text.js';
 import type { TransportMessage } from '../../api/device.js';
 import { joinBytes } from './byte-window.js';
 

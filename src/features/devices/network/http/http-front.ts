@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
-import { addressToText } from '../../../../core/address.js';
-import { type IpRange, remoteToHost } from '../../../../core/ip-range.js';
+import { addressToText } from '../../../../base/address.js';
+import { type IpRange, remoteToHost } from '../../../../base/ip-range.js';
 import { findForwardedHost } from '../../../../io/transport/forwarded-for.js';
 import { throttleRequests } from '../../../../io/transport/throttled-requests.js';
 import type { Connection } from '../../../../io/transport/connections.js';

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { emptyBytes } from '../../../../core/bytes.js';
-import { after } from '../../../../core/clock.js';
+import { emptyBytes } from '../../../../base/bytes.js';
+import { after } from '../../../../base/clock.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
 import { provisionUser } from '../../api/login-pass.js';

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { ClusterError } from '../../../../core/errors.js';
+import { ClusterError } from '../../../../base/errors.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ClientEnd } from '../../api/device.js';
 import type { Accept, ComponentContext } from '../clients/component-context.js';

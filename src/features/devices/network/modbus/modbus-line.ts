@@ -1,7 +1,7 @@
-import { emptyBytes, sameBytes } from '../../../../core/bytes.js';
-import { after, type Clock } from '../../../../core/clock.js';
-import { sleep } from '../../../../core/time/waiting.js';
-import { whenOverdue } from '../../../../core/time/when-overdue.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
+import { after, type Clock } from '../../../../base/clock.js';
+import { sleep } from '../../../../base/time/waiting.js';
+import { whenOverdue } from '../../../../base/time/when-overdue.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import { joinBytes } from '../framing/byte-window.js';
 import { modbusFrameBytesMax, type ModbusFrames, type ModbusRequest, rtuFrames, tcpFrames } from './modbus-frames.js';

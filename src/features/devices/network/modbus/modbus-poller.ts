@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type MonotonicMs } from '../../../../core/clock.js';
-import { ClusterError } from '../../../../core/errors.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.js';
+import { ClusterError } from '../../../../base/errors.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type {
   ClientEnd,

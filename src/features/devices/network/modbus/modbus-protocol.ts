@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../../core/bytes.js';
+import { emptyBytes } from '../../../../base/bytes.js';
 import type { DecodedItem, DeviceCommand, DeviceProtocol, DeviceRef, TransportMessage } from '../../api/device.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { type RegisterBlock, registersToBlocks } from './register-table.js';

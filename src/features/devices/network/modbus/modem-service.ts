@@ -1,7 +1,7 @@
-import { emptyBytes, sameBytes } from '../../../../core/bytes.js';
-import { after } from '../../../../core/clock.js';
-import { bytesToText } from '../../../../core/text.js';
-import { whenOverdue } from '../../../../core/time/when-overdue.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
+import { after } from '../../../../base/clock.js';
+import { bytesToText } from '../../../../base/text.js';
+import { whenOverdue } from '../../../../base/time/when-overdue.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 import { type Accept, admitAll, type ComponentContext, pausedText } from '../clients/component-context.js';

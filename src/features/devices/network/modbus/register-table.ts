@@ -1,4 +1,4 @@
-import { checkInteger, checkOptionNames, optionError } from '../../../../core/option-checks.js';
+import { checkInteger, checkOptionNames, optionError } from '../../../../base/option-checks.js';
 import type { Given } from '../../../../config/field.js';
 import { boolean, choice, count, either, fields, list, number, text } from '../../../../config/kinds.js';
 import { type ModbusArea, type Register, wordCounts } from './register-values.js';

@@ -1,4 +1,4 @@
-import { ClusterError, errorText } from '../../../../core/errors.js';
+import { ClusterError, errorText } from '../../../../base/errors.js';
 import { type ClientLogin, serverCodeToText } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../../io/transport/connections.js';

@@ -1,5 +1,5 @@
-import { after, type CancelTimer } from '../../../../core/clock.js';
-import { errorText } from '../../../../core/errors.js';
+import { after, type CancelTimer } from '../../../../base/clock.js';
+import { errorText } from '../../../../base/errors.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
 import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket } from '../../../../io/mqtt/machine/packets.js';

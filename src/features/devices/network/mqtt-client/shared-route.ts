@@ -1,6 +1,6 @@
-import { isBytes } from '../../../../core/data.js';
-import { ClusterError, readField } from '../../../../core/errors.js';
-import { topicSegment } from '../../../../core/topic.js';
+import { isBytes } from '../../../../base/data.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
+import { topicSegment } from '../../../../base/topic.js';
 import type { BusApi } from '../../../../cluster/bus/api.js';
 import type {
   DeviceClient,

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../../core/errors.js';
+import { ClusterError } from '../../../../base/errors.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ClientEnd, Framing } from '../../api/device.js';
 import type { ComponentContext } from '../clients/component-context.js';

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import { datagramBytesMax } from '../../../../core/limits.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { datagramBytesMax } from '../../../../base/limits.js';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
 import { type Accept, type ComponentContext, pausedText } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';

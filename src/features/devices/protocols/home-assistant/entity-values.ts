@@ -1,6 +1,6 @@
 import { isRecord } from '../../../../config/faults.js';
 import { findNumber } from '../../../../config/read-leaf.js';
-import { ClusterError, withoutCode } from '../../../../core/errors.js';
+import { ClusterError, withoutCode } from '../../../../base/errors.js';
 import { findOwn } from '../../models/document-field.js';
 import { findJson } from '../payloads.js';
 import { toText } from './jinja/values.js';

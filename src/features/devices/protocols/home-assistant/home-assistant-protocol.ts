@@ -1,8 +1,8 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
-import { ClusterError, withoutCode } from '../../../../core/errors.js';
-import { describeGiven } from '../../../../core/option-checks.js';
-import { bytesToText, textToBytes } from '../../../../core/text.js';
+import { ClusterError, withoutCode } from '../../../../base/errors.js';
+import { describeGiven } from '../../../../base/option-checks.js';
+import { bytesToText, textToBytes } from '../../../../base/text.js';
 import type {
   Decoded,
   DecodedItem,

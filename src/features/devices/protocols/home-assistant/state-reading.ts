@@ -1,4 +1,4 @@
-import { ClusterError, withoutCode } from '../../../../core/errors.js';
+import { ClusterError, withoutCode } from '../../../../base/errors.js';
 import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
 import { findJson } from '../payloads.js';
 import type { AnnouncedDevice } from './announced-device.js';

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 import { readStatements } from './jinja/statements.js';
 import { splitTemplate } from './jinja/tokens.js';
 import { failure, Run, toText, unsupported } from './jinja/values.js';

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../../core/errors.js';
-import { textToBytes } from '../../../../core/text.js';
-import { hasFields } from '../../../../core/value-paths.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { textToBytes } from '../../../../base/text.js';
+import { hasFields } from '../../../../base/value-paths.js';
 import type { DeviceMessage, DeviceOrigin, ValueQuality } from '../../api/device.js';
 import {
   addQuality,

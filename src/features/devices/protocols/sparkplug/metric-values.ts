@@ -1,6 +1,6 @@
-import { isBytes } from '../../../../core/data.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../../core/text.js';
+import { isBytes } from '../../../../base/data.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../../base/text.js';
 import type { ValueQuality } from '../../api/device.js';
 import {
   damaged,

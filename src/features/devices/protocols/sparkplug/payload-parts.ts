@@ -1,5 +1,5 @@
 import { unzipSync } from 'node:zlib';
-import { ClusterError, readField, withoutCode } from '../../../../core/errors.js';
+import { ClusterError, readField, withoutCode } from '../../../../base/errors.js';
 import type { Decoded, DecodedItem, DeviceRef } from '../../api/device.js';
 import { payloadFault } from '../payloads.js';
 import { payloadFields } from './metric-values.js';

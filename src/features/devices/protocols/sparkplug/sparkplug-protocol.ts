@@ -1,8 +1,8 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
-import { ClusterError, readField } from '../../../../core/errors.js';
-import { describeGiven, optionError } from '../../../../core/option-checks.js';
-import { textToBytes } from '../../../../core/text.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
+import { describeGiven, optionError } from '../../../../base/option-checks.js';
+import { textToBytes } from '../../../../base/text.js';
 import { filtersOverlap } from '../../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,

@@ -1,5 +1,5 @@
-import { bytesToText, textToBytes } from '../../../../core/text.js';
-import { readField } from '../../../../core/errors.js';
+import { bytesToText, textToBytes } from '../../../../base/text.js';
+import { readField } from '../../../../base/errors.js';
 import type { FirmwareFacts } from '../../api/service-questions.js';
 import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.js';
 import { findJsonBody, payloadFault } from '../payloads.js';

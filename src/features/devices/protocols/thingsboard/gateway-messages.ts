@@ -1,5 +1,5 @@
 import { isRecord } from '../../../../config/faults.js';
-import { textToBytes } from '../../../../core/text.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
 import { ChildProducts } from '../child-products.js';
 import { isName, payloadFault, withFaults } from '../payloads.js';

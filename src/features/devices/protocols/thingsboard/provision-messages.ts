@@ -1,5 +1,5 @@
 import { isRecord } from '../../../../config/faults.js';
-import { textToBytes } from '../../../../core/text.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DirectoryAnswer } from '../../api/device.js';
 import { provisionUser } from '../../api/login-pass.js';
 import { isName, payloadFault } from '../payloads.js';

@@ -1,7 +1,7 @@
 import { isRecord } from '../../../../config/faults.js';
 import { findNumber } from '../../../../config/read-leaf.js';
-import { bytesToText } from '../../../../core/text.js';
-import { findIsoTimeMs } from '../../../../core/time/epoch.js';
+import { bytesToText } from '../../../../base/text.js';
+import { findIsoTimeMs } from '../../../../base/time/epoch.js';
 import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
 import { findJson } from '../payloads.js';
 

@@ -1,7 +1,7 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
-import { emptyBytes } from '../../../../core/bytes.js';
-import { bytesToText } from '../../../../core/text.js';
+import { emptyBytes } from '../../../../base/bytes.js';
+import { bytesToText } from '../../../../base/text.js';
 import type {
   Decoded,
   DecodedItem,

@@ -1,4 +1,4 @@
-import { textToBytes } from '../../../../core/text.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { DeviceRequest, RequestRoute } from '../../api/device.js';
 import { downloadTopic } from './firmware-messages.js';
 

@@ -1,8 +1,8 @@
-import { readField } from '../../../../core/errors.js';
-import { toJson } from '../../../../core/plain-json.js';
-import { drawUnit, type Random } from '../../../../core/random.js';
-import { bytesToText } from '../../../../core/text.js';
-import { retryDelayMs } from '../../../../core/time/backoff.js';
+import { readField } from '../../../../base/errors.js';
+import { toJson } from '../../../../base/plain-json.js';
+import { drawUnit, type Random } from '../../../../base/random.js';
+import { bytesToText } from '../../../../base/text.js';
+import { retryDelayMs } from '../../../../base/time/backoff.js';
 import type { FirmwareOrder } from '../../api/firmware-order.js';
 import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailure } from './device-plan.js';
 import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.js';

@@ -1,6 +1,6 @@
-import { readField } from '../../../../core/errors.js';
-import type { Random } from '../../../../core/random.js';
-import { retryDelayMs } from '../../../../core/time/backoff.js';
+import { readField } from '../../../../base/errors.js';
+import type { Random } from '../../../../base/random.js';
+import { retryDelayMs } from '../../../../base/time/backoff.js';
 import type { FirmwareOrder } from '../../api/firmware-order.js';
 import type { DevicePlan, RunningHash } from './device-plan.js';
 

@@ -1,5 +1,5 @@
-import { ClusterError, errorText, withoutCode } from '../../../../core/errors.js';
-import { findRandom, type Random } from '../../../../core/random.js';
+import { ClusterError, errorText, withoutCode } from '../../../../base/errors.js';
+import { findRandom, type Random } from '../../../../base/random.js';
 import type { ValueModel } from '../../api/product.js';
 import { type DeviceBehavior, type DevicePlan, isTopicLevel, type Moment } from './device-plan.js';
 import { acceptsPlain, drawValue, driftValue } from './plausible-values.js';

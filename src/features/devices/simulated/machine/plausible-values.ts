@@ -1,4 +1,4 @@
-import { drawUnit, findRandom, type Random } from '../../../../core/random.js';
+import { drawUnit, findRandom, type Random } from '../../../../base/random.js';
 import type { ValueModel } from '../../api/product.js';
 
 /** What values are made from. */

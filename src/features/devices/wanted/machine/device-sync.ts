@@ -1,6 +1,6 @@
-import { withoutUndefined } from '../../../../core/option-checks.js';
-import type { Random } from '../../../../core/random.js';
-import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import { withoutUndefined } from '../../../../base/option-checks.js';
+import type { Random } from '../../../../base/random.js';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { WantedState } from '../../api/wanted-state.js';
 import { isReached, optionsOf, type Values, type Wish } from './wish.js';
 

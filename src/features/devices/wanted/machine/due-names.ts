@@ -1,4 +1,4 @@
-import { TimerQueue } from '../../../../core/time/timer-queue.js';
+import { TimerQueue } from '../../../../base/time/timer-queue.js';
 
 interface Waiting {
   readonly name: string;

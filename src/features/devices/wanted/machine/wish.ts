@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../../../core/option-checks.js';
-import { hasFields } from '../../../../core/value-paths.js';
+import { withoutUndefined } from '../../../../base/option-checks.js';
+import { hasFields } from '../../../../base/value-paths.js';
 import type { WantOptions } from '../../api/wanted-state.js';
 
 /** Properties with their values. */

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
-import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { countSteps, type Sliced } from '../../../../core/time/slices.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { countSteps, type Sliced } from '../../../../base/time/slices.js';
 
 const namesPerBlock = 1000;
 const nameBytesMax = 65_536;

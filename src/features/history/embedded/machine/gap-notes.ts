@@ -1,4 +1,4 @@
-import { timeToText } from '../../../../core/date-text.js';
+import { timeToText } from '../../../../base/date-text.js';
 import { dayMs, dayOf, type HistoryGap } from './manifest.js';
 
 const notesMax = 10;

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
 import type { LastTimes } from '../../intake/own-times.js';
 
 /** Blocks are sorted by days of UTC, which count from 1970. */

@@ -1,6 +1,6 @@
 /** The bytes of pages and of their indexes; see docs/reference/formats.md. */
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
-import { ClusterError } from '../../../../core/errors.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { ClusterError } from '../../../../base/errors.js';
 import { type BlockKey, compareKeys, dayMs } from './manifest.js';
 
 /** Encoded data of one key. The blocks of a key in one run follow each other in time. */

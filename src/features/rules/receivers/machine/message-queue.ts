@@ -1,5 +1,5 @@
-import { hashText } from '../../../../core/hash.js';
-import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import { hashText } from '../../../../base/hash.js';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
 import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
 import { rankOf } from './alarm-rank.js';

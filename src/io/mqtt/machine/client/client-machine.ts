@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../../../core/bytes.js';
+import { ByteWriter } from '../../../../base/bytes.js';
 import { type FrameAnswer, PacketFramer } from '../packet-framer.js';
 import { type MqttLevel, noProperties, type Properties, type PublishPacket, type SubscribeFilter } from '../packets.js';
 import { readPublishStart } from '../read-packet.js';

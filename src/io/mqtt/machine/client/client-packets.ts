@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
-import { utf8Length } from '../../../../core/text.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { utf8Length } from '../../../../base/text.js';
 import {
   type ClientPacket,
   type ConnectPacket,

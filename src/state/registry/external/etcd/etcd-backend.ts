@@ -1,6 +1,6 @@
-import { BoundedMap } from '../../../../core/collections/bounded-map.js';
-import { ClusterError, readField } from '../../../../core/errors.js';
-import type { Unlisten } from '../../../../core/listeners.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
+import type { Unlisten } from '../../../../base/listeners.js';
 import { sessionsOf } from '../../machine/commit-plan.js';
 import { isWithin } from '../../machine/key-tree.js';
 import type {

@@ -1,14 +1,14 @@
 import type { IncomingMessage } from 'node:http';
-import type { Address } from '../../../../core/address.js';
-import { ClusterError, errorText, readField } from '../../../../core/errors.js';
-import { FaultLog } from '../../../../core/fault-log.js';
+import type { Address } from '../../../../base/address.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.js';
+import { FaultLog } from '../../../../base/fault-log.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import type { ServerListOptions } from '../../store-options.js';
 import { ServerList } from '../server-list.js';
 import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { WatchedTls } from '../../../../io/tls/certificates.js';
-import { onAbort } from '../../../../core/abort-listener.js';
+import { onAbort } from '../../../../base/abort-listener.js';
 
 /** Answers in plain text of a server that runs no call, with what to do. */
 const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [

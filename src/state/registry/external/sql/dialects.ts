@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { readField } from '../../../../core/errors.js';
+import { readField } from '../../../../base/errors.js';
 import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
 
 /** A parameter of a statement. */

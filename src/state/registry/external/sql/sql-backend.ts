@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Unlisten } from '../../../../core/listeners.js';
+import type { Unlisten } from '../../../../base/listeners.js';
 import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
 import type {
   ChangeFollower,

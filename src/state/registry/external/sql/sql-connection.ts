@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
-import { ClusterError } from '../../../../core/errors.js';
-import { createSerializer } from '../../../../core/time/serializer.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { createSerializer } from '../../../../base/time/serializer.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import type { SqlQuery } from './dialects.js';

@@ -1,5 +1,5 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
-import { textToBytes } from '../../../../core/text.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
+import { textToBytes } from '../../../../base/text.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import type { RegistryChange, RegistryEntry, RegistryListing } from '../../api/registry-backend.js';
 import type { HistoryPage } from '../followers.js';

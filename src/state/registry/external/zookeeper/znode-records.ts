@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
+import { ClusterError, readField } from '../../../../base/errors.js';
 import type { Revision } from '../../machine/commit-plan.js';
 import type { RegistryChange, RegistryEntry } from '../../api/registry-backend.js';
 

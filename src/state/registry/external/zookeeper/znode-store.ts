@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../core/errors.js';
-import type { FaultLog } from '../../../../core/fault-log.js';
+import { ClusterError } from '../../../../base/errors.js';
+import type { FaultLog } from '../../../../base/fault-log.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import { unavailable } from '../store-calls.js';
 import { pathsUpFrom, transactionsKept, ZnodeMirror } from './znode-mirror.js';

@@ -1,8 +1,8 @@
-import { must } from '../../../../core/assert.js';
-import { FaultLog } from '../../../../core/fault-log.js';
-import type { Unlisten } from '../../../../core/listeners.js';
-import { bytesToText } from '../../../../core/text.js';
-import { createSerializer } from '../../../../core/time/serializer.js';
+import { must } from '../../../../base/assert.js';
+import { FaultLog } from '../../../../base/fault-log.js';
+import type { Unlisten } from '../../../../base/listeners.js';
+import { bytesToText } from '../../../../base/text.js';
+import { createSerializer } from '../../../../base/time/serializer.js';
 import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
 import type {
   ChangeFollower,

@@ -1,7 +1,7 @@
-import type { ByteReader } from '../../../../core/bytes.js';
-import type { Clock } from '../../../../core/clock.js';
-import { ClusterError } from '../../../../core/errors.js';
-import { bytesToText } from '../../../../core/text.js';
+import type { ByteReader } from '../../../../base/bytes.js';
+import type { Clock } from '../../../../base/clock.js';
+import { ClusterError } from '../../../../base/errors.js';
+import { bytesToText } from '../../../../base/text.js';
 import type { ServerList } from '../server-list.js';
 import { resultUnknown, unavailable } from '../store-calls.js';
 import { ZookeeperSocket } from './zookeeper-socket.js';

@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { ByteReader } from '../../../../core/bytes.js';
-import type { Clock } from '../../../../core/clock.js';
+import type { ByteReader } from '../../../../base/bytes.js';
+import type { Clock } from '../../../../base/clock.js';
 import type { ServerList } from '../server-list.js';
 import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
-import { bytesToText, textToBytes } from '../../../../core/text.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { bytesToText, textToBytes } from '../../../../base/text.js';
 
 /** A field of a ZooKeeper record: a number of four bytes, a flag of one byte, or text or bytes after their length. */
 export type Field = number | boolean | string | Uint8Array;

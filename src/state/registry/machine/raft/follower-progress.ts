@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../../core/clock.js';
+import type { MonotonicMs } from '../../../../base/clock.js';
 
 /** What the leader knows about one other voter. */
 export class FollowerProgress {

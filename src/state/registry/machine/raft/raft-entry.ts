@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 
 /** One voter. Its id is made with its data, so a voter that lost its disk is a new one. */
 export interface Voter {

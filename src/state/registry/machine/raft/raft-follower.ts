@@ -1,4 +1,4 @@
-import { invariant } from '../../../../core/assert.js';
+import { invariant } from '../../../../base/assert.js';
 import type { RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import type { RaftJournal } from './raft-journal.js';

@@ -1,4 +1,4 @@
-import { invariant } from '../../../../core/assert.js';
+import { invariant } from '../../../../base/assert.js';
 import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import { entryBytes, RaftLog } from './raft-log.js';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../../core/assert.js';
-import { after, type MonotonicMs } from '../../../../core/clock.js';
+import { invariant } from '../../../../base/assert.js';
+import { after, type MonotonicMs } from '../../../../base/clock.js';
 import { FollowerProgress } from './follower-progress.js';
 import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.js';
 import { type Voter, votersMax, votersToBytes } from './raft-entry.js';

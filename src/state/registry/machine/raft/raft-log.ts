@@ -1,4 +1,4 @@
-import { invariant, must } from '../../../../core/assert.js';
+import { invariant, must } from '../../../../base/assert.js';
 import { findVoters, type RaftEntry, type Voter } from './raft-entry.js';
 
 /** Where a log begins: the last entry that a snapshot contains, and the voters at that place. */

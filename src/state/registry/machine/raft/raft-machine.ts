@@ -1,7 +1,7 @@
-import { invariant } from '../../../../core/assert.js';
-import { emptyBytes } from '../../../../core/bytes.js';
-import { after, type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
-import type { Random } from '../../../../core/random.js';
+import { invariant } from '../../../../base/assert.js';
+import { emptyBytes } from '../../../../base/bytes.js';
+import { after, type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
+import type { Random } from '../../../../base/random.js';
 import { ElectionPatience } from './election-patience.js';
 import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.js';
 import type { RaftEntry, Voter } from './raft-entry.js';

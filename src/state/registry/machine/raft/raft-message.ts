@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { type RaftEntry, readEntry, readVoters, type Voter, writeEntry, writeVoters } from './raft-entry.js';
 
 /** Asks for a vote. A pre-vote only asks whether a real vote would succeed, and changes nothing. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { deflateSync } from 'node:zlib';
 import * as fc from 'fast-check';
-import { readField } from '../../../../../src/core/errors.js';
+import { readField } from '../../../../../src/base/errors.js';
 import {
   frameBytesMax,
   FrameSplitter,

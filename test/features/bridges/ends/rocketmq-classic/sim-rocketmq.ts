@@ -1,5 +1,5 @@
 /** Name servers and brokers on simulated machines, for faults of several servers. They share no code with the bridge. */
-import { every } from '../../../../../src/core/time/every.js';
+import { every } from '../../../../../src/base/time/every.js';
 import type { Connection } from '../../../../../src/io/transport/connections.js';
 import type { SimCluster } from '../../../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { isData } from '../../../../../src/core/data.js';
+import { isData } from '../../../../../src/base/data.js';
 import {
   type DeviceRecord,
   DirectoryWire,

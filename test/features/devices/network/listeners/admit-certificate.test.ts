@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../../src/core/errors.js';
+import { readField } from '../../../../../src/base/errors.js';
 import type { ConnectAttempt } from '../../../../../src/features/devices/api/device.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { generate, type NamedOption, parse, type ParsedPacket } from 'coap-packet';
 import * as fc from 'fast-check';
-import { must } from '../../../../../src/core/assert.js';
-import { sleep } from '../../../../../src/core/time/waiting.js';
+import { must } from '../../../../../src/base/assert.js';
+import { sleep } from '../../../../../src/base/time/waiting.js';
 import { readCbor, valueToCbor } from '../../../../../src/features/devices/formats/cbor.js';
 import { readSenml } from '../../../../../src/features/devices/formats/senml.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';

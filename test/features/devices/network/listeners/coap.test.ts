@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate, type NamedOption, parse, type ParsedPacket } from 'coap-packet';
-import { must } from '../../../../../src/core/assert.js';
-import { SeededRandom } from '../../../../../src/core/random.js';
+import { must } from '../../../../../src/base/assert.js';
+import { SeededRandom } from '../../../../../src/base/random.js';
 import { replyTo, Site } from './site.js';
 
 let lastId = 0;

@@ -1,4 +1,4 @@
-import { silentLogger } from '../../../../../src/core/logger.js';
+import { silentLogger } from '../../../../../src/base/logger.js';
 import { ComponentContext } from '../../../../../src/features/devices/network/clients/component-context.js';
 import { createComponent } from '../../../../../src/features/devices/listeners/create-component.js';
 import { defaultLimits, planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';

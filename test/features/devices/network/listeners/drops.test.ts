@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../../../src/base/logger.js';
 import { Site } from './site.js';
 
 describe('a listener that drops a message', function suite() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../../../src/core/assert.js';
+import { must } from '../../../../../src/base/assert.js';
 import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';
 import { rtuFrames, tcpFrames } from '../../../../../src/features/devices/network/modbus/modbus-frames.js';
 import { ModbusLine } from '../../../../../src/features/devices/network/modbus/modbus-line.js';

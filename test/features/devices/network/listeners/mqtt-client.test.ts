@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { must } from '../../../../../src/core/assert.js';
+import { must } from '../../../../../src/base/assert.js';
 import { loadProducts } from '../../../../../src/features/devices/products/load-products.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
 import type { Connection } from '../../../../../src/io/transport/connections.js';

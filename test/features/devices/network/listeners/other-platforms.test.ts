@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { must } from '../../../../../src/core/assert.js';
+import { must } from '../../../../../src/base/assert.js';
 import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.js';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { ClusterError } from '../../../../../src/core/errors.js';
+import { ClusterError } from '../../../../../src/base/errors.js';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
 import { type DeviceServices, deviceServices } from '../../../../../src/features/devices/api/device-services.js';
 import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type Address, findAddress } from '../../../../../src/core/address.js';
-import { must } from '../../../../../src/core/assert.js';
-import { readField } from '../../../../../src/core/errors.js';
+import { type Address, findAddress } from '../../../../../src/base/address.js';
+import { must } from '../../../../../src/base/assert.js';
+import { readField } from '../../../../../src/base/errors.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.js';
 import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../../../src/base/logger.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import { Site } from './site.js';
 

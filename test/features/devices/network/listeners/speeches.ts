@@ -1,7 +1,7 @@
 import { generate, parse } from 'coap-packet';
-import { must } from '../../../../../src/core/assert.js';
-import { after } from '../../../../../src/core/clock.js';
-import { textToBytes } from '../../../../../src/core/text.js';
+import { must } from '../../../../../src/base/assert.js';
+import { after } from '../../../../../src/base/clock.js';
+import { textToBytes } from '../../../../../src/base/text.js';
 import type { DeviceSide } from '../../../../../src/testing/conformance/network-component.js';
 import type { Site } from './site.js';
 

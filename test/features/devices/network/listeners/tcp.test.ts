@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/core/assert.js';
+import { must } from '../../../../../src/base/assert.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.js';
 import { hex, loadMeter, Peer, replyTo, Site } from './site.js';

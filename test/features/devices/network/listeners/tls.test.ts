@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
 import { until } from '../../../../../bench/harness/clock.js';
-import { readField } from '../../../../../src/core/errors.js';
+import { readField } from '../../../../../src/base/errors.js';
 import { type ClusterNode, createNode, startListener } from '../../../../../src/index.js';
 
 const pathOf = (name: string): string =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/core/assert.js';
-import { bytesToText, textToBytes } from '../../../../../src/core/text.js';
+import { must } from '../../../../../src/base/assert.js';
+import { bytesToText, textToBytes } from '../../../../../src/base/text.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
 import { writeMetric } from '../../../../../src/features/devices/protocols/sparkplug/birth.js';

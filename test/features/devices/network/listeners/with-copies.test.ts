@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { readField } from '../../../../../src/core/errors.js';
+import { readField } from '../../../../../src/base/errors.js';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
 import { SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClusterError } from '../../../../../src/core/errors.js';
+import { ClusterError } from '../../../../../src/base/errors.js';
 import { EntityValues } from '../../../../../src/features/devices/protocols/home-assistant/entity-values.js';
 import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.js';
 import { speak } from '../speaker.js';

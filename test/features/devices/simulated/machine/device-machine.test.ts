@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { SeededRandom } from '../../../../../src/core/random.js';
+import { SeededRandom } from '../../../../../src/base/random.js';
 import {
   DeviceMachine,
   type DeviceTraits,

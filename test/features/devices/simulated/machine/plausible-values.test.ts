@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SeededRandom } from '../../../../../src/core/random.js';
+import { SeededRandom } from '../../../../../src/base/random.js';
 import type { ValueModel } from '../../../../../src/features/devices/api/product.js';
 import { ValueCheck } from '../../../../../src/features/devices/models/value-check.js';
 import { drawValue, driftValue } from '../../../../../src/features/devices/simulated/machine/plausible-values.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../../src/core/time/slices.js';
+import { finishNow } from '../../../../../src/base/time/slices.js';
 import { DeviceList } from '../../../../../src/features/history/embedded/machine/device-list.js';
 
 describe('the list of the devices of a history', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../../../src/core/errors.js';
-import { pickRandom, type Random, SeededRandom } from '../../../../../src/core/random.js';
+import { ClusterError } from '../../../../../src/base/errors.js';
+import { pickRandom, type Random, SeededRandom } from '../../../../../src/base/random.js';
 import { dayMs } from '../../../../../src/features/history/embedded/machine/manifest.js';
 import {
   type Block,

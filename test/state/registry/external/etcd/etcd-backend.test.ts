@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { after, toMonotonicMs } from '../../../../../src/core/clock.js';
+import { after, toMonotonicMs } from '../../../../../src/base/clock.js';
 import { EtcdBackend } from '../../../../../src/state/registry/external/etcd/etcd-backend.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { testClientOptions } from '../../../../../src/state/registry/sim/test-client.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { FaultLog } from '../../../../../src/core/fault-log.js';
-import { silentLogger } from '../../../../../src/core/logger.js';
+import { FaultLog } from '../../../../../src/base/fault-log.js';
+import { silentLogger } from '../../../../../src/base/logger.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { writeHead } from '../../../../../src/state/registry/external/zookeeper/znode-records.js';
 import { ZnodeStore } from '../../../../../src/state/registry/external/zookeeper/znode-store.js';

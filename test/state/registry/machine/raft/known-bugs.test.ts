@@ -1,8 +1,8 @@
 /** Bugs that other implementations of Raft have shipped. Those of disks and clients are in test/state/registry/embedded/known-bugs.test.ts. */
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../../../src/core/bytes.js';
-import { toMonotonicMs } from '../../../../../src/core/clock.js';
-import { pickRandom, SeededRandom } from '../../../../../src/core/random.js';
+import { emptyBytes } from '../../../../../src/base/bytes.js';
+import { toMonotonicMs } from '../../../../../src/base/clock.js';
+import { pickRandom, SeededRandom } from '../../../../../src/base/random.js';
 import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/registry/machine/raft/raft-effects.js';
 import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.js';
 import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.js';

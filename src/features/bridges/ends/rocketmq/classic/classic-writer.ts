@@ -1,8 +1,8 @@
-import { CancelSource } from '../../../../../core/cancel.js';
-import { ClusterError, withoutCode } from '../../../../../core/errors.js';
-import { bytesToText } from '../../../../../core/text.js';
-import { retryDelayMs } from '../../../../../core/time/backoff.js';
-import { sleep, waitFor } from '../../../../../core/time/waiting.js';
+import { CancelSource } from '../../../../../base/cancel.js';
+import { ClusterError, withoutCode } from '../../../../../base/errors.js';
+import { bytesToText } from '../../../../../base/text.js';
+import { retryDelayMs } from '../../../../../base/time/backoff.js';
+import { sleep, waitFor } from '../../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.js';
 import type { OfEvent } from '../../../file/field-kinds.js';
 import { headersOf, routeOf } from '../../clients.js';

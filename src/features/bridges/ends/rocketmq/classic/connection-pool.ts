@@ -1,5 +1,5 @@
-import { ClusterError, errorText, withoutCode } from '../../../../../core/errors.js';
-import { within } from '../../../../../core/time/waiting.js';
+import { ClusterError, errorText, withoutCode } from '../../../../../base/errors.js';
+import { within } from '../../../../../base/time/waiting.js';
 import type { Connection } from '../../../../../io/transport/connections.js';
 import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
 import { hostToText } from '../../clients.js';

@@ -1,8 +1,8 @@
 /** The frames of RocketMQ's remoting protocol: a length, the form and length of the header, the header, and a body. */
 import { createHmac } from 'node:crypto';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../../core/bytes.js';
-import { ClusterError, readField } from '../../../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../../../core/text.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../../base/bytes.js';
+import { ClusterError, readField } from '../../../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../../../base/text.js';
 
 /** The codes of requests. */
 export const requests = {

@@ -1,8 +1,8 @@
-import { ClusterError, errorText, readField, withoutCode } from '../../../../../core/errors.js';
-import { LimitedLog } from '../../../../../core/limited-log.js';
-import { Listeners } from '../../../../../core/listeners.js';
-import { bytesToText, textToBytes } from '../../../../../core/text.js';
-import { sleep, waitUntil } from '../../../../../core/time/waiting.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../../base/errors.js';
+import { LimitedLog } from '../../../../../base/limited-log.js';
+import { Listeners } from '../../../../../base/listeners.js';
+import { bytesToText, textToBytes } from '../../../../../base/text.js';
+import { sleep, waitUntil } from '../../../../../base/time/waiting.js';
 import type { BridgeServer } from '../../../api/bridge.js';
 import { hostToText } from '../../clients.js';
 import { ConnectionPool, type Host } from './connection-pool.js';

@@ -1,8 +1,8 @@
 /** Messages as a producer sends them, and as a broker stores them. */
 import zlib from 'node:zlib';
-import { ByteReader, ByteWriter } from '../../../../../core/bytes.js';
-import { ClusterError, errorText, readField } from '../../../../../core/errors.js';
-import { bytesToText, textToBytes } from '../../../../../core/text.js';
+import { ByteReader, ByteWriter } from '../../../../../base/bytes.js';
+import { ClusterError, errorText, readField } from '../../../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../../../base/text.js';
 import { frameBytesMax, malformed } from './frames.js';
 import { readLz4Frame } from '../../lz4-frame.js';
 

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../../core/errors.js';
-import { LimitedLog } from '../../../../../core/limited-log.js';
+import { ClusterError } from '../../../../../base/errors.js';
+import { LimitedLog } from '../../../../../base/limited-log.js';
 import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
 import { hostToText } from '../../clients.js';
 import { ConnectionPool, type Host } from './connection-pool.js';

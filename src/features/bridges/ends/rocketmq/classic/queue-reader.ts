@@ -1,4 +1,4 @@
-import { sleep } from '../../../../../core/time/waiting.js';
+import { sleep } from '../../../../../base/time/waiting.js';
 import type { BridgeContext } from '../../../api/bridge.js';
 import type { ConnectionPool, Host } from './connection-pool.js';
 import { answers, answerToError, type Frame, readOffset, requests, requireOk } from './frames.js';

@@ -1,6 +1,6 @@
 /** Where the queues of a topic are, which of them gets a key, and which of them a member of a group reads. */
-import { readField } from '../../../../../core/errors.js';
-import { hashText } from '../../../../../core/hash.js';
+import { readField } from '../../../../../base/errors.js';
+import { hashText } from '../../../../../base/hash.js';
 import type { Host } from './connection-pool.js';
 import { malformed, readJson, readList } from './frames.js';
 

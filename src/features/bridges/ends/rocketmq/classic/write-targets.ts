@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../../../core/errors.js';
+import { ClusterError } from '../../../../../base/errors.js';
 import type { BridgeContext } from '../../../api/bridge.js';
 import type { ConnectionPool, Host } from './connection-pool.js';
 import { jsonRequest, requests, requireOk } from './frames.js';

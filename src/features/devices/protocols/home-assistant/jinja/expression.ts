@@ -1,4 +1,4 @@
-import { describeGiven } from '../../../../../core/option-checks.js';
+import { describeGiven } from '../../../../../base/option-checks.js';
 import { findOwn } from '../../../models/document-field.js';
 import { formatWithPercent } from './formats.js';
 import { type Call, type Callable, filters, functions, methods, tests } from './functions.js';

@@ -1,4 +1,4 @@
-import { timeToText } from '../../../../../core/date-text.js';
+import { timeToText } from '../../../../../base/date-text.js';
 import { failure, type Run, toNumber, toText } from './values.js';
 
 /** Fills a text such as `%02x`, as `%` of Python does. */

@@ -1,7 +1,7 @@
 import { findNumber } from '../../../../../config/read-leaf.js';
-import { isLongInteger } from '../../../../../core/parse-json.js';
-import { findIsoTimeMs } from '../../../../../core/time/epoch.js';
-import { hasFields } from '../../../../../core/value-paths.js';
+import { isLongInteger } from '../../../../../base/parse-json.js';
+import { findIsoTimeMs } from '../../../../../base/time/epoch.js';
+import { hasFields } from '../../../../../base/value-paths.js';
 import { findOwn } from '../../../models/document-field.js';
 import { findJson } from '../../payloads.js';
 import { formatTime, formatWithBraces, formatWithPercent, timeToValue } from './formats.js';

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../../../core/collections/bounded-map.js';
+import { BoundedMap } from '../../../../../base/collections/bounded-map.js';
 import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.js';
 import { failure, type Run, toText } from './values.js';
 

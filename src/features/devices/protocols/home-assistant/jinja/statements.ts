@@ -1,4 +1,4 @@
-import { hasFields } from '../../../../../core/value-paths.js';
+import { hasFields } from '../../../../../base/value-paths.js';
 import { ExpressionReader, holds } from './expression.js';
 import type { Part, Words } from './tokens.js';
 import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';

@@ -1,4 +1,4 @@
-import { describeGiven } from '../../../../../core/option-checks.js';
+import { describeGiven } from '../../../../../base/option-checks.js';
 import { unsupported } from './values.js';
 
 /** A text between tags, or the words of an output (`{{ }}`) or of a statement (`{% %}`). */

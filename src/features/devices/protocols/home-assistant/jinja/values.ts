@@ -1,7 +1,7 @@
 import { findNumber } from '../../../../../config/read-leaf.js';
-import { ClusterError } from '../../../../../core/errors.js';
-import { isLongInteger } from '../../../../../core/parse-json.js';
-import { hasFields } from '../../../../../core/value-paths.js';
+import { ClusterError } from '../../../../../base/errors.js';
+import { isLongInteger } from '../../../../../base/parse-json.js';
+import { hasFields } from '../../../../../base/value-paths.js';
 
 /** One run of a template. */
 export class Run {

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { runInNewContext } from 'node:vm';
+import { findDataFault, isData, toOwnData } from '../../src/base/data.js';
+
+describe('base/data', () => {
+  it('names the place where a value contains itself', () => {
+    const readings: unknown[] = [1];
+    const report = { device: { readings } };
+    readings.push(report);
+    assert.deepEqual(findDataFault(report), { path: 'device.readings[1]', why: 'it contains itself' });
+    const list: unknown[] = [];
+    list.push(list);
+    assert.deepEqual(findDataFault(list), { path: '[0]', why: 'it contains itself' });
+    const map = new Map<string, unknown>();
+    map.set('self', map);
+    assert.deepEqual(findDataFault({ map }), { path: 'map<self>', why: 'it contains itself' });
+  });
+
+  it('reads a value once to find its fault, however deep that lies', () => {
+    let reads = 0;
+    const counted = Object.defineProperty({}, 'one', { enumerable: true, get: () => (reads += 1) });
+    let deep: unknown = [counted, [[[[]]]]];
+    for (let index = 0; index < 61; index += 1) deep = [deep];
+    assert.equal(findDataFault(deep)?.path, `${'[0]'.repeat(61)}[1][0][0]`);
+    assert.equal(reads, 2, 'the fast check, and the search');
+  });
+
+  it('distinguishes that from a value that is nested too deeply, and from one that is there twice', () => {
+    let deep: unknown = 1;
+    for (let index = 0; index < 65; index += 1) deep = [deep];
+    assert.equal(findDataFault(deep)?.why, 'it is nested deeper than 64');
+    const shared = { unit: 'C' };
+    assert.equal(findDataFault([shared, shared]), undefined);
+  });
+});
+
+describe('base/data with values of another realm', () => {
+  const foreign = (source: string): unknown => runInNewContext(source);
+
+  it('accepts data of another realm and copies it into this one', () => {
+    const value = foreign(`({
+      list: [1, { on: true }], map: new Map([['a', new Set([1])]]), at: new Date(5), bytes: new Uint8Array([1, 2]).subarray(1),
+      floats: new Float64Array([1.5]), buffer: new Uint8Array([3]).buffer, view: new DataView(new ArrayBuffer(4), 1, 2),
+    })`);
+    assert.equal(findDataFault(value), undefined);
+    const own = toOwnData(value);
+    assert.ok(isData(own, 0));
+    assert.deepStrictEqual(own, {
+      list: [1, { on: true }],
+      map: new Map([['a', new Set([1])]]),
+      at: new Date(5),
+      bytes: Uint8Array.of(2),
+      floats: Float64Array.of(1.5),
+      buffer: Uint8Array.of(3).buffer,
+      view: new DataView(new ArrayBuffer(2)),
+    });
+  });
+
+  it('returns a value of this realm itself', () => {
+    const value = { list: [1] };
+    assert.equal(toOwnData(value), value);
+  });
+
+  it('names what is not data inside of it', () => {
+    const fault = findDataFault(foreign('({ readings: [{ read() {} }] })'));
+    assert.deepEqual(fault, { path: 'readings[0].read', why: 'a function is not data' });
+    assert.match(findDataFault(foreign('new (class Boiler {})()'))?.why ?? '', /instance of Boiler/);
+    assert.match(findDataFault(foreign('const a = {}; a.a = a; a.b = a; a'))?.why ?? '', /contains itself/);
+  });
+
+  it('says so when reading a value fails', () => {
+    const value = {
+      get broken(): never {
+        throw new Error('no power');
+      },
+    };
+    assert.deepEqual(findDataFault(value), { path: '', why: 'reading it fails: no power' });
+    const liar = { [Symbol.toStringTag]: 'Map' };
+    assert.equal(findDataFault(Object.assign(Object.create({}), liar) as unknown)?.why.includes('is not data'), true);
+  });
+});

@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { LimitedLog } from '../../src/base/limited-log.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+describe('a limited log', () => {
+  it('writes some lines a minute, then says how many it left out', () => {
+    const clock = new Simulator({ seed: 1 });
+    const lines: unknown[] = [];
+    const log = new LimitedLog({ ...silentLogger, warn: (text, fields) => lines.push([text, fields]) }, clock, 2);
+    for (let count = 1; count <= 5; count += 1) log.warn('refused', { count });
+    clock.run(59_000);
+    log.warn('refused', { count: 6 });
+    clock.run(1000);
+    log.warn('refused', { count: 7 });
+    log.warn('refused', { count: 8 });
+    assert.deepEqual(lines, [
+      ['refused', { count: 1 }],
+      ['refused', { count: 2 }],
+      ['refused', { count: 7, leftOut: 4 }],
+      ['refused', { count: 8 }],
+    ]);
+  });
+});

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { completeLogger } from '../../src/base/logger.js';
+
+describe('a logger of a program', () => {
+  it('gets warnings as errors when it has no warn', () => {
+    class Kept {
+      readonly lines: string[] = [];
+      error(text: string): void {
+        this.lines.push(`error ${text}`);
+      }
+      info(text: string): void {
+        this.lines.push(`info ${text}`);
+      }
+      debug(text: string): void {
+        this.lines.push(`debug ${text}`);
+      }
+    }
+    const kept = new Kept();
+    const logger = completeLogger(kept, () => assert.fail());
+    for (const level of ['error', 'warn', 'info', 'debug'] as const) logger[level]('a');
+    assert.deepEqual(kept.lines, ['error a', 'error a', 'info a', 'debug a']);
+  });
+
+  it('disturbs nothing when it throws', () => {
+    const thrown: unknown[] = [];
+    const logger = completeLogger(
+      {
+        error: () => {
+          throw new Error('disk full');
+        },
+        info: () => undefined,
+        debug: () => undefined,
+      },
+      (error) => thrown.push(error),
+    );
+    logger.error('a');
+    logger.warn('b');
+    assert.equal(thrown.length, 2);
+  });
+});

@@ -1,0 +1,38 @@
+import { deepEqual, throws } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { losesDigits, parseExactJson, parseJson } from '../../src/base/parse-json.js';
+import { fuzzRuns } from '../fuzz-runs.js';
+
+describe('parseJson', () => {
+  it('reads each number of JavaScript as it was, and changes no digit, with losesDigits', () => {
+    fc.assert(
+      fc.property(fc.bigInt(-(2n ** 72n), 2n ** 72n), fc.string(), (id, text) => {
+        const value = [Number(id), `${text}" ${id}`, Number(id) / 7];
+        deepEqual(parseExactJson(JSON.stringify(value), undefined, losesDigits), value);
+        deepEqual(String(parseExactJson(String(id), undefined, losesDigits)), String(id));
+      }),
+      fuzzRuns(),
+    );
+  });
+
+  it('keeps the digits of each integer, and leaves texts and other numbers alone', () => {
+    const integer = fc.bigInt(-(2n ** 70n), 2n ** 70n);
+    fc.assert(
+      fc.property(integer, fc.string(), fc.double({ noNaN: true, noDefaultInfinity: true }), (id, text, double) => {
+        const given = `\\"${text} nan ${id}\\`;
+        const json = `{"text":${JSON.stringify(given)},"ids":[${id}],"double":${double.toExponential()},"none":-nan}`;
+        const ids = [Number.isSafeInteger(Number(id)) ? Number(id) : String(id)];
+        deepEqual(parseJson(json), { text: given, ids, double: double + 0, none: null });
+      }),
+      fuzzRuns(500),
+    );
+  });
+
+  it('refuses what is no JSON, and too many levels', () => {
+    for (const text of ['nan', '{"a":nano}', '{12345678901234567890:1}', '[1,]']) {
+      throws(() => parseJson(text), SyntaxError);
+    }
+    deepEqual(parseJson('[[NaN,Infinity]]', 2), [[null, null]]);
+    throws(() => parseJson('[1e30,[[]]]', 2), RangeError);
+  });
+});

@@ -1,0 +1,279 @@
+import assert from 'node:assert/strict';
+import { toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
+import { ClockCheck, probationMs } from '../../../src/base/time/clock-check.js';
+
+const minuteMs = 60_000;
+const hourMs = 3_600_000;
+const dayMs = 86_400_000;
+const yearMs = 365 * dayMs;
+
+/** A machine whose wall clock is `offsetMs` ahead of the true time. */
+class Machine {
+  trueMs = Date.UTC(2030, 0, 1);
+  offsetMs: number;
+  check: ClockCheck;
+  #upMs = 0;
+
+  constructor(offsetMs = 0) {
+    this.offsetMs = offsetMs;
+    this.check = this.#createCheck();
+  }
+
+  get wallMs(): number {
+    return this.trueMs + this.offsetMs;
+  }
+
+  get stampErrorMs(): number {
+    return this.check.stampMs(this.wallMs) - this.trueMs;
+  }
+
+  /** Returns `aheadMs` afterwards. Other machines with these offsets vote each ten minutes. */
+  run(durationMs: number, ...others: readonly number[]): number {
+    for (let leftMs = durationMs; ; leftMs -= 10 * minuteMs) {
+      for (const [index, offsetMs] of others.entries()) this.check.hear(`m${index}`, this.trueMs + offsetMs);
+      const aheadMs = this.check.aheadMs();
+      if (leftMs <= 0) return aheadMs;
+      this.trueMs += Math.min(leftMs, 10 * minuteMs);
+      this.#upMs += Math.min(leftMs, 10 * minuteMs);
+    }
+  }
+
+  restart(downMs: number, offsetMs = this.offsetMs): void {
+    const { memory } = this.check;
+    [this.trueMs, this.offsetMs, this.#upMs] = [this.trueMs + downMs, offsetMs, 0];
+    this.check = this.#createCheck();
+    this.check.restore(memory);
+  }
+
+  #createCheck(): ClockCheck {
+    const clock = { now: () => toMonotonicMs(this.#upMs), wallMs: () => toWallMs(this.wallMs) };
+    return new ClockCheck(
+      clock,
+      () => false,
+      () => undefined,
+    );
+  }
+}
+
+describe('the check of a clock', () => {
+  it('doubts a jump ahead for an hour, and no longer when the clock returns', () => {
+    const [stays, returns] = [new Machine(), new Machine()];
+    stays.offsetMs = returns.offsetMs = yearMs;
+    assert.deepEqual([stays.run(probationMs - 1), stays.check.fault?.kind, stays.run(1)], [yearMs, 'jumped', 0]);
+    returns.run(minuteMs);
+    returns.offsetMs = 0;
+    assert.deepEqual([returns.run(0), returns.check.fault], [0, undefined]);
+  });
+
+  it('goes on with that hour after a restart, and one long downtime does not end it', () => {
+    const machine = new Machine();
+    machine.offsetMs = yearMs;
+    machine.run(10 * minuteMs);
+    machine.restart(10 * hourMs);
+    assert.deepEqual([machine.run(19 * minuteMs), machine.run(minuteMs)], [yearMs, 0]);
+  });
+
+  it('doubts a clock that has jumped while the node was off, but not a night', () => {
+    const machine = new Machine();
+    machine.restart(12 * hourMs);
+    assert.equal(machine.run(0), 0);
+    machine.restart(0, yearMs);
+    assert.deepEqual([machine.run(59 * minuteMs), machine.check.fault?.kind], [yearMs, 'downtime']);
+  });
+
+  it('doubts a clock for as long as most machines are earlier, and for an hour after they are gone', () => {
+    const machine = new Machine(yearMs);
+    assert.deepEqual([machine.run(3 * dayMs, 0, 0), machine.run(probationMs - 1)], [yearMs, yearMs]);
+    machine.restart(minuteMs);
+    assert.deepEqual([machine.run(50 * minuteMs), machine.run(10 * minuteMs)], [yearMs, 0]);
+  });
+
+  it('doubts a jump for a day if the only other machine is earlier', () => {
+    const machine = new Machine();
+    machine.offsetMs = yearMs;
+    assert.deepEqual([machine.run(23 * hourMs, 0), machine.run(hourMs, 0)], [yearMs, 0]);
+  });
+
+  it('believes two right clocks after a weekend, and names the third one that has stood still', () => {
+    const [right, wrong] = [new Machine(), new Machine()];
+    right.restart(3 * dayMs);
+    wrong.restart(3 * dayMs, -3 * dayMs);
+    assert.deepEqual([right.run(probationMs, 0, -3 * dayMs), right.check.fault], [0, undefined]);
+    assert.deepEqual([wrong.run(0, 0, 0), wrong.check.fault], [0, { kind: 'outvoted', aheadMs: -3 * dayMs }]);
+  });
+
+  it('lets no other machines make anything look older', () => {
+    const machine = new Machine();
+    assert.deepEqual([machine.run(dayMs, 30 * dayMs, yearMs), machine.check.doubtMs(0)], [0, 0]);
+  });
+
+  it('is held back neither by one machine that is behind, nor by clocks that were never set', () => {
+    for (const others of [[-yearMs], [-yearMs, 0], [-50 * yearMs, -50 * yearMs]]) {
+      assert.equal(new Machine().run(minuteMs, ...others), 0);
+    }
+  });
+
+  it('ends its doubt an hour after a suspend, whatever machines have said before', () => {
+    const machine = new Machine();
+    machine.run(0, 0, 0);
+    machine.trueMs += 8 * hourMs;
+    assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [8 * hourMs, 0, undefined]);
+  });
+
+  it('keeps up on a machine that sleeps each twenty minutes', () => {
+    const machine = new Machine();
+    for (let round = 0; round < 100; round += 1) {
+      machine.trueMs += hourMs;
+      assert.ok(machine.run(20 * minuteMs) <= 6 * hourMs);
+    }
+  });
+
+  it('keeps up in a program that runs for seconds', () => {
+    for (const downMs of [dayMs - hourMs, 2 * dayMs]) {
+      const machine = new Machine();
+      machine.restart(3 * dayMs);
+      const doubts = Array.from({ length: 30 }, () => (machine.restart(downMs), machine.run(5000)));
+      assert.ok(Math.max(...doubts.slice(5)) <= (downMs < dayMs ? 0 : 4 * downMs), doubts.join());
+    }
+  });
+
+  it('takes the earlier time at once when a clock is corrected backwards', () => {
+    const machine = new Machine(2 * hourMs);
+    machine.offsetMs = 0;
+    assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [0, 0, undefined]);
+  });
+
+  it('believes at once a clock that is set for the first time', () => {
+    const machine = new Machine(-50 * yearMs);
+    machine.offsetMs = 0;
+    assert.equal(machine.run(0), 0);
+  });
+
+  it('counts the true age of what got its time during a jump ahead', () => {
+    const machine = new Machine();
+    const before = machine.wallMs;
+    machine.offsetMs = yearMs;
+    assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(machine.wallMs)], [yearMs, 0]);
+  });
+
+  it('stamps by the former time for an hour after a jump back of more than a day, also after a restart', () => {
+    const [far, near] = [new Machine(), new Machine()];
+    assert.deepEqual([far.stampErrorMs, near.stampErrorMs], [0, 0]);
+    [far.offsetMs, near.offsetMs] = [-yearMs, -dayMs];
+    assert.deepEqual([far.stampErrorMs, far.check.doubtMs(0), near.stampErrorMs], [0, yearMs, -dayMs]);
+    far.restart(0);
+    assert.equal(far.stampErrorMs, 0);
+    far.run(probationMs);
+    assert.equal(far.stampErrorMs, -yearMs);
+  });
+
+  it('stamps by other machines only if most clocks agree on a time that differs by more than a day', () => {
+    const cases: readonly (readonly [errorMs: number, ownMs: number, ...othersMs: number[]])[] = [
+      [0, -yearMs, 0, 0],
+      [0, 0, yearMs],
+      [0, 0, 30 * dayMs, yearMs],
+      [0, yearMs, 0, 0],
+      [0, 2 * dayMs, 0, 0],
+      [dayMs, dayMs, 0, 0],
+      [0, 0, -yearMs],
+      [0, 0, -yearMs, -30 * dayMs],
+      [0, 0, 0, -yearMs, -yearMs],
+      [-yearMs, 0, -yearMs, -yearMs],
+      [0, 0, 0, yearMs, yearMs],
+      [-yearMs, -yearMs, 0],
+    ];
+    for (const [errorMs, ownMs, ...othersMs] of cases) {
+      const machine = new Machine(ownMs);
+      machine.run(2 * dayMs, ...othersMs);
+      assert.equal(machine.stampErrorMs, errorMs, `${ownMs} beside ${othersMs.join()}`);
+    }
+  });
+
+  it('stamps by the former time for a day after a jump far ahead that the only other machine has not made', () => {
+    const machine = new Machine();
+    machine.run(0, 0);
+    machine.offsetMs = yearMs;
+    assert.equal(machine.stampErrorMs, 0);
+    machine.run(dayMs - 1, 0);
+    assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
+    machine.run(1, 0);
+    assert.equal(machine.stampErrorMs, yearMs);
+  });
+
+  it('keeps its stamps if most machines come back from a power cut with the date of their image', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    running.run(hourMs, 0, 0);
+    restarted.restart(minuteMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, -yearMs, -yearMs);
+      assert.deepEqual([machine.stampErrorMs, machine.check.fault?.kind], [0, 'outvoted']);
+    }
+  });
+
+  it('stamps by most machines if it has jumped ahead of them, also while it was off', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    for (const machine of [running, restarted]) machine.run(hourMs, 0, 0);
+    running.offsetMs = 30 * dayMs;
+    restarted.restart(minuteMs, yearMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, 0, 0);
+      assert.equal(machine.stampErrorMs, 0);
+    }
+  });
+
+  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that NTP sets late', () => {
+    const changes: Record<string, (machine: Machine) => unknown> = {
+      suspend: (machine) => (machine.run(hourMs, 0, 0), (machine.trueMs += 30 * dayMs)),
+      downtime: (machine) => (machine.run(hourMs), machine.restart(yearMs)),
+      'a small step after a downtime': (machine) => {
+        machine.restart(yearMs, -hourMs);
+        machine.run(0, -hourMs);
+        machine.offsetMs = 0;
+      },
+      restart: (machine) => (machine.run(hourMs, 0), (machine.trueMs += yearMs), machine.run(0), machine.restart(0)),
+      'a jump of a node that is alone': (machine) => (machine.run(dayMs), (machine.trueMs += yearMs)),
+      'a jump that others confirm': (machine) => (machine.run(0, 0), (machine.trueMs += yearMs), machine.run(0, 0)),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      const machine = new Machine();
+      change(machine);
+      assert.equal(machine.stampErrorMs, 0, name);
+      assert.ok(machine.check.doubtMs(0) >= 30 * dayMs, name);
+    }
+  });
+
+  it('judges by an earlier time only if most clocks agree on it', () => {
+    const cases: readonly (readonly [leadMs: number, ownMs: number, ...othersMs: number[]])[] = [
+      [0, yearMs, 0, 0],
+      [hourMs, hourMs, 0, 0],
+      [0, 0, -yearMs],
+      [0, 0, -yearMs, 0],
+      [0, 0, -yearMs, -dayMs],
+      [0, 0, 0, -yearMs, -yearMs],
+      [0, 0, yearMs, yearMs],
+    ];
+    for (const [leadMs, ownMs, ...othersMs] of cases) {
+      const machine = new Machine(ownMs);
+      machine.run(minuteMs, ...othersMs);
+      assert.equal(machine.check.leadMs(machine.wallMs), leadMs, `${ownMs} beside ${othersMs.join()}`);
+    }
+  });
+
+  it('does not judge by what machines have said before a jump, which may be a suspend', () => {
+    const machine = new Machine();
+    machine.run(0, 0, 0);
+    machine.offsetMs = dayMs;
+    const leadsMs = [[], [0], [0, 0]].map(
+      (others) => (machine.run(0, ...others), machine.check.leadMs(machine.wallMs)),
+    );
+    machine.offsetMs = 0;
+    assert.deepEqual([...leadsMs, machine.check.leadMs(machine.wallMs)], [0, 0, dayMs, 0]);
+  });
+
+  it('stamps by a clock that was corrected backwards at once if another machine confirms it', () => {
+    const machine = new Machine(yearMs);
+    machine.run(minuteMs, 0);
+    machine.offsetMs = 0;
+    assert.deepEqual([machine.stampErrorMs, machine.check.fault], [0, undefined]);
+  });
+});

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { after } from '../../../src/base/clock.js';
+import { atGrid, atGridBefore, onGrid } from '../../../src/base/time/grid.js';
+import { SimHost } from '../../../src/testing/simulator-host.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('work on the grid', () => {
+  it('shares one timer for each moment, whenever it began', () => {
+    const clock = new Simulator({ seed: 1 });
+    const runs: string[] = [];
+    clock.run(30.5);
+    onGrid(clock, 250, () => runs.push(`quick ${clock.now()}`));
+    clock.run(100);
+    const cancel = onGrid(clock, 500, () => runs.push(`slow ${clock.now()}`));
+    assert.equal(clock.run(400), 2);
+    cancel();
+    clock.run(500);
+    assert.deepEqual(runs, ['quick 250', 'slow 500', 'quick 500', 'quick 750', 'quick 1000']);
+  });
+
+  it('runs at the same moments on machines whose wall clocks agree', () => {
+    const simulator = new Simulator({ seed: 1 });
+    const times: number[] = [];
+    for (const clockOriginMs of [17, 90_123]) {
+      atGrid(new SimHost('host', simulator, { clockOriginMs }).clock, 100, () => times.push(simulator.now()));
+    }
+    simulator.run(1000);
+    assert.deepEqual(times, [100, 100]);
+  });
+
+  it('follows a step of the wall clock without a long pause, and does not make up for a blocked process', () => {
+    const simulator = new Simulator({ seed: 1 });
+    const host = new SimHost('host', simulator);
+    const times: number[] = [];
+    onGrid(host.clock, 100, () => times.push(simulator.now()));
+    host.setWallClock(-3_599_970);
+    simulator.run(300);
+    host.pause(260);
+    simulator.run(500);
+    assert.deepEqual(times, [100, 170, 270, 560, 670, 770]);
+  });
+
+  it('goes on after a work that throws, and leaves out one that an earlier work has cancelled', () => {
+    const clock = new Simulator({ seed: 1 });
+    const runs: string[] = [];
+    atGrid(clock, 100, () => {
+      cancel();
+      throw new Error('a mistake');
+    });
+    const cancel = atGrid(clock, 100, () => runs.push('cancelled'));
+    atGrid(clock, 100, () => runs.push('last'));
+    assert.throws(() => clock.run(100), /a mistake/);
+    clock.run(0);
+    assert.deepEqual(runs, ['last']);
+  });
+
+  it('finds the last moment before a time, unless that is over', () => {
+    const clock = new Simulator({ seed: 1 });
+    const times: number[] = [];
+    const plan = (inMs: number): unknown =>
+      atGridBefore(clock, 250, after(clock.now(), inMs), () => times.push(clock.now()));
+    assert.equal(plan(250), undefined);
+    for (const inMs of [251, 1000, 1249.5]) plan(inMs);
+    clock.run(2000);
+    assert.deepEqual(times, [250, 750, 1000]);
+  });
+});
