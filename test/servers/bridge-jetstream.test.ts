@@ -100,6 +100,7 @@ describe('a bridge to a real JetStream', () => {
       poison: { n: -1 },
       refuse: (isRefusing) => manager.streams.update('first', { max_msgs: isRefusing ? 7 : -1, discard: 'new' }),
       refusal: /maximum messages exceeded/,
+      isPipelined: true,
       stall: (isStalled) => server.signal(isStalled ? 'SIGSTOP' : 'SIGCONT'),
       kill: () => server.kill(),
       start: () => server.start(),

@@ -72,6 +72,7 @@ describe('a bridge to a real mosquitto', () => {
         await eventually('the new rights count', async () => (await mayPublish(url)) !== isRefusing);
       },
       refusal: /not authorized/,
+      isPipelined: true,
       stall: (isStalled) => server.kill(isStalled ? 'SIGSTOP' : 'SIGCONT'),
       // mosquitto writes its sessions to the disk only when it shuts down gracefully.
       kill: () => server.kill('SIGTERM') && once(server, 'exit'),

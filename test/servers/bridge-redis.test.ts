@@ -71,6 +71,7 @@ describe('a bridge to a real Redis', () => {
       poison: { n: -1 },
       refuse: (isRefusing) => client.aclSetUser('default', isRefusing ? 'resetkeys' : 'allkeys'),
       refusal: /NOPERM/,
+      isPipelined: true,
       stall: (isStalled) => server.signal(isStalled ? 'SIGSTOP' : 'SIGCONT'),
       kill: () => server.kill(),
       start: () => server.start(),

@@ -24,6 +24,8 @@ export interface ContractServer {
   refuse(isRefusing: boolean): unknown;
   /** The server's own words in that error. */
   readonly refusal: RegExp;
+  /** It answers each message of a batch separately, so a refusal can end in the middle of a batch. */
+  readonly isPipelined?: boolean;
   /** Makes writes to `first` wait, by a lock or a stopped process, or ends that. */
   stall(isStalled: boolean): unknown;
   kill(): unknown;
@@ -102,7 +104,15 @@ async function survivesRefusal(run: ContractRun): Promise<void> {
   } finally {
     await server.refuse(false);
   }
-  await run.expectAll();
+  if (server.isPipelined !== true) return run.expectAll();
+  // The rest of that one batch is in flight, and overtakes its refused start. Both parts must keep their order.
+  await run.expectSettled();
+  const arrived = await run.read('first');
+  assert.deepEqual(new Set(arrived), new Set(run.sent));
+  for (let key = 0; key < keyCount; key += 1) {
+    const own = arrived.filter((n) => n % keyCount === key);
+    assert.ok(own.filter((n, at) => n < (own[at - 1] ?? n)).length <= 1, `out of order: ${own.join()}`);
+  }
 }
 
 async function survivesStall(run: ContractRun): Promise<void> {
@@ -184,6 +194,11 @@ class ContractRun {
   }
 
   async expectAll(dropped = 0): Promise<void> {
+    await this.expectSettled(dropped);
+    assert.deepEqual(await this.read('first'), sortByKey(this.sent));
+  }
+
+  async expectSettled(dropped = 0): Promise<void> {
     const { length } = this.sent;
     await this.until(({ counters, ready }) => counters.waiting + counters.inFlight === 0 && ready === true);
     const info = await this.rig.node.bridges.info('test');
@@ -191,7 +206,6 @@ class ContractRun {
       [info.counters.taken, info.counters.delivered, countDropped(info)],
       [length + dropped, length, dropped],
     );
-    assert.deepEqual(await this.read('first'), sortByKey(this.sent));
   }
 }
 
