@@ -1,5 +1,4 @@
 import { ClusterError } from '../../../base/errors.js';
-import { packetIdMax } from '../machine/session.js';
 
 interface Command {
   /** Identifies the command for `withdraw`. */
@@ -10,13 +9,27 @@ interface Command {
   readonly reject: (error: ClusterError) => void;
 }
 
+/** The limits of a window, and the messages of its errors. */
+export interface CommandRules {
+  /** The window has the packet identifiers from this one on. */
+  readonly firstId: number;
+  /** A command gets the lowest free identifier, and not the one after the last. */
+  readonly reusesIds: boolean;
+  readonly waitingMax: number;
+  readonly texts: Readonly<Record<'full' | 'withdrawn' | 'unacknowledged' | 'unsent', string>>;
+  readonly refusalToText: (code: number) => string;
+}
+
 /** The QoS 1 commands on their way to one client. They are not part of its session: a command must not arrive after its caller has given up. */
 export class CommandWindow {
   readonly #sentMax: () => number;
   readonly #sent = new Map<number, Command>();
   readonly #waiting: Command[] = [];
+  readonly #rules: CommandRules;
+  #lastId = idMax;
 
-  constructor(sentMax: () => number) {
+  constructor(rules: CommandRules, sentMax: () => number) {
+    this.#rules = rules;
     this.#sentMax = sentMax;
   }
 
@@ -26,8 +39,8 @@ export class CommandWindow {
 
   /** Resolves when the client has acknowledged the command. */
   send(key: object, write: Command['write']): Promise<void> {
-    if (this.#waiting.length >= waitingMax) {
-      return Promise.reject(new ClusterError('overloaded', 'the client does not acknowledge its commands'));
+    if (this.#waiting.length >= this.#rules.waitingMax) {
+      return Promise.reject(new ClusterError('overloaded', this.#rules.texts.full));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ key, write, resolve, reject });
@@ -39,9 +52,7 @@ export class CommandWindow {
   withdraw(key: object): boolean {
     const index = this.#waiting.findIndex((command) => command.key === key);
     if (index < 0) return false;
-    this.#waiting
-      .splice(index, 1)[0]
-      ?.reject(new ClusterError('unavailable', 'the command was not sent, because the client had too many in flight'));
+    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', this.#rules.texts.withdrawn));
     return true;
   }
 
@@ -49,34 +60,41 @@ export class CommandWindow {
     const command = this.#sent.get(packetId);
     this.#sent.delete(packetId);
     if (code < 0x80) command?.resolve();
-    else command?.reject(new ClusterError('rejected', `the client refused the command with 0x${code.toString(16)}`));
+    else command?.reject(new ClusterError('rejected', this.#rules.refusalToText(code)));
     this.proceed();
   }
 
   /** The connection has ended. */
   end(): void {
     for (const { reject } of this.#sent.values()) {
-      reject(new ClusterError('link-lost', 'the client left before it acknowledged'));
+      reject(new ClusterError('link-lost', this.#rules.texts.unacknowledged));
     }
     for (const { reject } of this.#waiting) {
-      reject(new ClusterError('unavailable', 'the client left before the command was sent'));
+      reject(new ClusterError('unavailable', this.#rules.texts.unsent));
     }
   }
 
   /** Sends the commands that the client has capacity for. */
   proceed(): void {
-    while (this.#sent.size < Math.min(this.#sentMax(), 0xffff - packetIdMax)) {
+    while (this.#sent.size < Math.min(this.#sentMax(), idMax - this.#rules.firstId + 1)) {
       const command = this.#waiting.shift();
       if (command === undefined) return;
-      let packetId = packetIdMax + 1;
-      while (this.#sent.has(packetId)) packetId += 1;
+      const packetId = this.#nextId();
       if (command.write(packetId)) this.#sent.set(packetId, command);
       else command.reject(commandTooLarge());
     }
   }
+
+  #nextId(): number {
+    const { firstId, reusesIds } = this.#rules;
+    if (reusesIds) this.#lastId = idMax;
+    do this.#lastId = this.#lastId === idMax ? firstId : this.#lastId + 1;
+    while (this.#sent.has(this.#lastId));
+    return this.#lastId;
+  }
 }
 
-const waitingMax = 128;
+const idMax = 0xffff;
 
 /** The error for a command above the packet size of its client. */
 export function commandTooLarge(): ClusterError {

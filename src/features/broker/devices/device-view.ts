@@ -5,7 +5,7 @@ import { Delivery } from '../machine/delivery.js';
 import { Message, type MessageFields } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { SessionLink } from '../machine/session.js';
+import { packetIdMax, type SessionLink } from '../machine/session.js';
 import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   ClientEnd,
@@ -29,7 +29,7 @@ import type { LoginPass } from '../../devices/api/login-pass.js';
 import { findPass } from '../access/admitted.js';
 import { toPublisher } from '../api/event-message.js';
 import type { ClientReports } from '../client-reports.js';
-import { commandTooLarge, CommandWindow } from './command-window.js';
+import { type CommandRules, commandTooLarge, CommandWindow } from './command-window.js';
 import type { ReadRetained, RetainedReplay } from './retained-replay.js';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 
@@ -184,7 +184,7 @@ export class DeviceView implements DeviceClient {
       return this.#client.publish(delivery, false);
     };
     if (qos > 0 && filters.some((filter) => filter.qos > 0)) {
-      await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(command, write);
+      await (this.#window ??= new CommandWindow(commandRules, () => this.#client.commandsMax)).send(command, write);
     } else if (!write(0)) throw commandTooLarge();
   }
 
@@ -379,6 +379,18 @@ export class DeviceView implements DeviceClient {
   }
 }
 
+const commandRules: CommandRules = {
+  firstId: packetIdMax + 1,
+  reusesIds: true,
+  waitingMax: 128,
+  texts: {
+    full: 'the client does not acknowledge its commands',
+    withdrawn: 'the command was not sent, because the client had too many in flight',
+    unacknowledged: 'the client left before it acknowledged',
+    unsent: 'the client left before the command was sent',
+  },
+  refusalToText: (code) => `the client refused the command with 0x${code.toString(16)}`,
+};
 const echoesMax = 1000;
 const headersText = `an event has at most ${headersMax - 1} of them, in ${headersBytesMax} bytes`;
 const noHeaders = Object.freeze({});
