@@ -11,7 +11,7 @@ import { SeededRandom } from '../../src/base/random.js';
 import { DeviceGateway } from '../../src/features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../src/features/devices/gateway/json-protocol.js';
 import type { MqttOptions } from '../../src/features/broker/gateway/mqtt-options.js';
-import { MqttServer } from '../../src/features/broker/gateway/mqtt-server.js';
+import { GatewayServer } from '../../src/features/broker/gateway/gateway-server.js';
 import { SessionTable } from '../../src/features/devices/session/session-table.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { createPlainHost } from '../features/devices/plain-host.js';
@@ -172,7 +172,7 @@ describe('MQTT over TCP', function overTcp() {
 
 interface OpenGateway {
   readonly bus: ReturnType<typeof createLocalBus>;
-  readonly component: MqttServer;
+  readonly component: GatewayServer;
   readonly gateway: DeviceGateway;
   readonly port: number;
   readonly url: string;
@@ -189,7 +189,10 @@ async function openGateway(options: Partial<MqttOptions> = {}): Promise<OpenGate
   const shared = { clock, random, logger: silentLogger };
   const bus = createLocalBus({ clock, random, name: 'n1' });
   const connections = new TcpConnections({ clock });
-  const component = new MqttServer({ ...shared, connections }, { listen: { host: '127.0.0.1', port: 0 }, ...options });
+  const component = new GatewayServer(
+    { ...shared, connections },
+    { listen: { host: '127.0.0.1', port: 0 }, ...options },
+  );
   const parts = {
     bus,
     component,

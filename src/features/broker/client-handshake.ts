@@ -16,7 +16,7 @@ import type { BrokerContext } from './broker-context.js';
 import { findWillFault, judgeWill } from './client-offer.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
-import { isPassing } from './gateway/mqtt-reasons.js';
+import { refuseClient } from './gateway/mqtt-reasons.js';
 import { findConnectCost, type PackedPairs, packWillPairs, toWholeWill, withoutPairs } from './kept-connect.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
@@ -400,25 +400,14 @@ export class ClientHandshake implements PacketHandlers {
 
   #refuse(client: RefusedClient, code: number, why: string): void {
     this.#endLogin();
-    const { counters, log } = this.#context;
     const { level, clientId, properties } = client;
-    const facts = { clientId: clientId.slice(0, 200), remote: this.#connection.remote, reason: why };
-    if (isPassing(code)) {
-      counters.postponed += 1;
-      log.warn('an MQTT client cannot be admitted now; it must connect again', facts);
-      this.#connection.end();
-      return;
-    }
-    counters.refused += 1;
-    log.warn('an MQTT client was refused', facts);
     const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
     // The reason is left out, and at last the answer, if the client does not accept as many bytes.
     const answers = [{ reasonString: why }, noProperties].map((told) =>
       writeConnack(level, { sessionPresent: false, code, properties: told }),
     );
-    const answer = answers.find((packet) => packet !== undefined && packet.length <= bytesMax);
-    if (answer !== undefined) this.#connection.send(answer);
-    this.#connection.end();
+    const connack = answers.find((packet) => packet !== undefined && packet.length <= bytesMax);
+    refuseClient(this.#context, this.#connection, { clientId: clientId.slice(0, 200), code, reason: why, connack });
   }
 }
 

@@ -23,8 +23,14 @@ export interface ClientTerms {
   readonly expiryMs: number;
 }
 
+/** The limits from which the terms and the CONNACK follow. */
+export type TermLimits = Pick<
+  ResolvedBrokerLimits,
+  'inFlightMax' | 'topicAliasMax' | 'keepAliveMaxMs' | 'idleMs' | 'sessionExpiryMaxMs' | 'qosMax' | 'retainAvailable'
+>;
+
 /** Works out what counts for a connection. */
-export function findTerms(packet: ConnectPacket, limits: ResolvedBrokerLimits): ClientTerms {
+export function findTerms(packet: ConnectPacket, limits: TermLimits): ClientTerms {
   const { level, properties } = packet;
   const keepAliveMs = findKeepAlive(packet, limits);
   return {
@@ -42,7 +48,7 @@ export function findTerms(packet: ConnectPacket, limits: ResolvedBrokerLimits): 
 }
 
 /** Only in MQTT 5 the server can choose the keep-alive period (3.2.2.3.14). */
-function findKeepAlive({ level, keepAlive }: ConnectPacket, { keepAliveMaxMs }: ResolvedBrokerLimits): number {
+function findKeepAlive({ level, keepAlive }: ConnectPacket, { keepAliveMaxMs }: TermLimits): number {
   if (level < 5) return keepAlive * 1000;
   const maxMs = Math.min(65_535_000, Math.max(1000, Math.floor(keepAliveMaxMs / 1000) * 1000));
   return keepAlive === 0 ? maxMs : Math.min(keepAlive * 1000, maxMs);
@@ -80,7 +86,7 @@ export function connackProperties(
   { properties, keepAlive }: ConnectPacket,
   terms: ClientTerms,
   offer: {
-    readonly limits: ResolvedBrokerLimits;
+    readonly limits: TermLimits;
     readonly packetBytesMax: number;
     readonly assignedClientId: string | undefined;
   },

@@ -30,10 +30,10 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
     const connections =
       proxyProtocol === undefined ? parts.deviceConnections : await behindProxies(parts, proxyProtocol, rest);
     // The MQTT parser is loaded only by nodes with MQTT devices.
-    const { MqttServer } = await import('./gateway/mqtt-server.js');
+    const { GatewayServer } = await import('./gateway/gateway-server.js');
     const check = rest.authenticate && openDeviceLogin(node, rest.authenticate);
     const limited = check && { authenticate: limitGuesses(guessesOf(node), 'mqtt', check) };
-    return new MqttServer(
+    return new GatewayServer(
       { connections, clock, random: random.fork('mqtt'), logger, metrics },
       { ...rest, ...limited, listen },
     );

@@ -44,7 +44,7 @@ export interface OpenListener {
 /** Starts one listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`. */
 export async function openListener(listener: BrokerListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
-  const { clock, random, logger, metrics, deviceConnections, unread } = parts;
+  const { clock, logger, metrics, deviceConnections, unread } = parts;
   const { clientsMax, connectingMax, connectTimeoutMs, bufferedBytesMax, connectBytesMax } = settings.options;
   const { scheme } = listener;
   const layers = await createLayers(listener, deps);
@@ -55,7 +55,6 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
     {
       connections: layers.length === 0 ? deviceConnections : layered,
       clock,
-      random: random.fork('mqtt'),
       logger,
       metrics,
       scheme,

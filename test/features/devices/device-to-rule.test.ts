@@ -7,7 +7,7 @@ import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import type { Random } from '../../../src/base/random.js';
 import { DeviceGateway } from '../../../src/features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../src/features/devices/gateway/json-protocol.js';
-import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
+import { GatewayServer } from '../../../src/features/broker/gateway/gateway-server.js';
 import { SessionTable } from '../../../src/features/devices/session/session-table.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
@@ -101,7 +101,7 @@ interface Door {
   readonly network: MemoryNetwork;
   readonly bus: ReturnType<typeof createLocalBus>;
   readonly gateway: DeviceGateway;
-  readonly component: MqttServer;
+  readonly component: GatewayServer;
   readonly shared: { readonly clock: Simulator; readonly random: Random; readonly logger: Logger };
 }
 
@@ -112,7 +112,7 @@ async function openDoor(): Promise<Door> {
   const shared = { clock: simulator, random, logger: silentLogger };
   const bus = createLocalBus({ clock: simulator, random, name: 'n1' });
   const { connections } = network.host('127.0.0.1');
-  const component = new MqttServer(
+  const component = new GatewayServer(
     { ...shared, connections },
     { listen: { host: '127.0.0.1', port: 1883 }, connectingMax: 4000 },
   );

@@ -1,4 +1,5 @@
-import type { Clock } from '../../../base/clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { SmallMap } from '../../../base/collections/small-map.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 import { headersBytesMax } from '../../../base/limits.js';
@@ -12,14 +13,15 @@ import type {
   SubscribeOutcome,
   TransportMessage,
 } from '../../devices/api/device.js';
-import type { SessionGrant } from '../../devices/api/session-owner.js';
-import { GrantedFilters } from './granted-filters.js';
-import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
-import type { ConnectRequest } from './mqtt-connect.js';
+import { whenOverdue } from '../../../base/time/when-overdue.js';
+import { levelsCover } from '../../../io/mqtt/machine/topic-filter.js';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
+import type { ClientTerms } from '../client-terms.js';
+import { type CommandRules, CommandWindow } from '../devices/command-window.js';
+import type { PortHandlers } from './packet-port.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import { MqttIncoming } from './mqtt-incoming.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
-import { MqttOutgoing } from './mqtt-outgoing.js';
 import { isTopicFilter } from './mqtt-packets.js';
 import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
@@ -31,73 +33,64 @@ import { pingresp, writeReason, writeSuback, writeUnsuback } from '../../../io/m
 import { writePublish } from '../../../io/mqtt/machine/write-publish.js';
 
 /** What an admitted client needs. */
-export interface MqttClientDeps {
-  readonly channel: MqttChannel;
+export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' | 'allows' | 'pass'> {
+  readonly connection: PacketConnection;
   readonly clock: Clock;
   readonly options: ResolvedMqttOptions;
   readonly counters: MqttCounters;
   readonly log: LimitedLog;
-  readonly request: ConnectRequest;
-  readonly grant: SessionGrant;
-  readonly remote: string;
+  readonly terms: ClientTerms;
+  readonly commandRules: CommandRules;
+  readonly will: TransportMessage | undefined;
   /** Called once when the connection has ended, before the handlers. */
   readonly onEnded: (client: MqttClient) => void;
 }
 
 /**
- * An MQTT client after its CONNACK. If it breaks a rule, its connection is closed; an MQTT 5 client gets the reason in a DISCONNECT, an MQTT 3.1.1 client
+ * A client of a gateway after its CONNACK. If it breaks a rule, its connection is closed; an MQTT 5 client gets the reason in a DISCONNECT, an MQTT 3.1.1 client
  * gets none, because that version has no such packet.
  */
-export class MqttClient implements DeviceClient, ChannelOwner {
+export class MqttClient implements DeviceClient, PortHandlers {
   readonly clientId: string;
   readonly remote: string;
   readonly user: string | undefined;
   readonly #deps: MqttClientDeps;
   readonly #incoming: MqttIncoming;
-  readonly #outgoing: MqttOutgoing;
-  readonly #filters = new GrantedFilters();
+  readonly #window: CommandWindow;
+  /** Of the commands in flight, by packet identifier. The first is the oldest. */
+  readonly #sentAt = new SmallMap<number, MonotonicMs>();
+  readonly #filters = new SmallMap<string, { readonly levels: readonly string[]; readonly qos: 0 | 1 }>();
+  #cancelWatch: CancelTimer | undefined;
   #handlers: DeviceClientHandlers | undefined;
   #hasEnded = false;
   #hasIgnored = false;
 
   constructor(deps: MqttClientDeps) {
-    const { channel, clock, options, counters, request, grant } = deps;
+    const { connection, options, counters, terms } = deps;
     this.#deps = deps;
-    this.clientId = grant.clientId;
-    this.remote = deps.remote;
-    this.user = request.user;
+    this.clientId = deps.clientId;
+    this.remote = connection.remote;
+    this.user = deps.user;
     this.#incoming = new MqttIncoming({
-      channel,
+      connection,
       counters,
-      version: request.version,
+      version: terms.level,
       inFlightMax: options.inFlightMax,
-      retain: grant.features.retain,
       deliver: (message) => this.#deliver(message),
       violate: (reason) => this.#violate(reason),
       postpone: () => this.#disconnect('busy', 'overloaded'),
       onRefused: (topic, reason) => this.#warn('a message of an MQTT client was refused', { topic, reason }),
       onIgnored: (topic, part) => this.#onIgnored(topic, part),
     });
-    this.#outgoing = new MqttOutgoing({
-      clock,
-      inFlightMax: Math.min(options.inFlightMax, request.receiveMax),
-      queueMax: options.queueMax,
-      ackTimeoutMs: options.ackTimeoutMs,
-      write: (message, packetId) => this.#publish(message, packetId),
-      onOverdue: () => {
-        counters.ackTimeouts += 1;
-        this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
-        this.#disconnect('keep-alive', 'silent');
-      },
-    });
+    this.#window = new CommandWindow(deps.commandRules, () => terms.receiveMax);
   }
 
   get pass(): DeviceClient['pass'] {
-    return this.#deps.grant.pass;
+    return this.#deps.pass;
   }
 
   allows(device: DeviceRef): boolean {
-    return this.#deps.grant.allows(device);
+    return this.#deps.allows(device);
   }
 
   listen(handlers: DeviceClientHandlers): void {
@@ -106,33 +99,33 @@ export class MqttClient implements DeviceClient, ChannelOwner {
 
   send(message: TransportMessage): Promise<void> {
     const isPushed = message.isAnswer === true && message.isPushed === true;
-    const qos = this.#filters.findQos(message.topic) ?? (isPushed ? 0 : undefined);
+    const qos = this.#findQos(message.topic) ?? (isPushed ? 0 : undefined);
     const fault = this.#findSendFault(message, qos);
     if (fault !== undefined) return Promise.reject(fault);
     this.#deps.counters.messagesOut += 1;
-    if (message.qos > 0 && qos === 1) return this.#outgoing.send(message);
+    if (message.qos > 0 && qos === 1) return this.#window.send(message, (id) => this.#sendCommand(message, id));
     this.#publish(message, 0);
     return Promise.resolve();
   }
 
   withdraw(message: TransportMessage): boolean {
-    return this.#outgoing.withdraw(message);
+    return !this.#hasEnded && this.#window.withdraw(message);
   }
 
   close(reason: CloseReason): void {
-    this.#deps.channel.dropBacklog();
+    this.#deps.connection.dropBacklog();
     this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
   }
 
-  onFrame(bytes: Uint8Array): FrameAnswer {
-    const packet = readPacket(bytes, this.#deps.request.version, true);
+  onPacket(bytes: Uint8Array): FrameAnswer {
+    const packet = readPacket(bytes, this.#deps.terms.level, true);
     if (typeof packet === 'string') this.#violate(packet);
     else if (packet.kind === 'publish') return this.#incoming.onPublish(packet);
     else if (packet.kind === 'puback') this.#onPuback(packet.packetId, packet.code);
     else if (packet.kind === 'pubrel') this.#incoming.onPubrel(packet.packetId);
     else if (packet.kind === 'subscribe') this.#onSubscribe(packet);
     else if (packet.kind === 'unsubscribe') this.#onUnsubscribe(packet);
-    else if (packet.kind === 'pingreq') this.#deps.channel.send(pingresp);
+    else if (packet.kind === 'pingreq') this.#deps.connection.send(pingresp);
     else if (packet.kind === 'disconnect') this.#onDisconnect(packet.code);
     // An AUTH, and answers to messages with QoS 2, which the gateway never sends.
     else this.#violate('protocol-error');
@@ -143,12 +136,14 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     return this.#incoming.onLarge(start);
   }
 
-  onGarbage(fault: 'malformed' | 'too-large'): void {
-    this.#violate(fault);
+  /** The caller has counted the fault. */
+  onFault(reason: MqttReason): void {
+    if (this.#hasEnded) return;
+    this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
+    this.#disconnect(reason, 'protocol');
   }
 
   onSilence(): void {
-    this.#deps.counters.keepAliveTimeouts += 1;
     this.#disconnect('keep-alive', 'silent');
   }
 
@@ -166,11 +161,45 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   }
 
   #onPuback(packetId: number, code: number): void {
-    if (!this.#outgoing.acknowledge(packetId, code >= 0x80 ? code : undefined)) this.#deps.counters.acksUnknown += 1;
+    if (this.#sentAt.delete(packetId)) this.#window.onPuback(packetId, code);
+    else this.#deps.counters.acksUnknown += 1;
+  }
+
+  /** `send` has checked the size. */
+  #sendCommand(message: TransportMessage, packetId: number): true {
+    this.#sentAt.set(packetId, this.#deps.clock.now());
+    this.#publish(message, packetId);
+    if (this.#cancelWatch === undefined) this.#watch();
+    return true;
+  }
+
+  /** One timer, for the oldest command. */
+  #watch(): void {
+    const { clock, options, counters } = this.#deps;
+    const [sentAt] = this.#sentAt.values();
+    this.#cancelWatch = undefined;
+    if (sentAt === undefined) return;
+    this.#cancelWatch = whenOverdue(clock, after(sentAt, options.ackTimeoutMs), () => {
+      const [oldest] = this.#sentAt.values();
+      if (oldest !== sentAt) return this.#watch();
+      counters.ackTimeouts += 1;
+      this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
+      this.#disconnect('keep-alive', 'silent');
+    });
+  }
+
+  /** The highest QoS of the matching filters; `undefined` if none matches. */
+  #findQos(topic: string): 0 | 1 | undefined {
+    const levels = topic.split('/');
+    let best: 0 | 1 | undefined;
+    for (const { levels: filter, qos } of this.#filters.values()) {
+      if ((best === undefined || qos > best) && levelsCover(filter, levels)) best = qos;
+    }
+    return best;
   }
 
   #onSubscribe({ packetId, filters, properties }: SubscribePacket): void {
-    const { request, channel, options } = this.#deps;
+    const { terms, connection, options } = this.#deps;
     if (properties.subscriptionIds !== undefined) return this.#violate('identifier-unsupported');
     if (filters.length > options.filtersMax) return this.#violate('quota');
     const granted = filters.map(({ filter, qos: asked }) => {
@@ -183,18 +212,18 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       }
       return reasonCodes[refusal];
     });
-    channel.send(writeSuback(request.version, packetId, granted));
+    connection.send(writeSuback(terms.level, packetId, granted));
   }
 
   /** Returns why the filter is refused, or `undefined`. */
   #grant(filter: string, qos: 0 | 1): MqttReason | undefined {
-    const { grant, options } = this.#deps;
+    const { options } = this.#deps;
     if (!isTopicFilter(filter)) return 'filter-invalid';
-    if (filter.startsWith('$share/') && !grant.features.sharedSubscriptions) return 'shared-unsupported';
+    if (filter.startsWith('$share/')) return 'shared-unsupported';
     if (!this.#filters.has(filter) && this.#filters.size >= options.filtersMax) return 'quota';
     const outcome: SubscribeOutcome = this.#handlers?.onSubscribe(filter) ?? 'overloaded';
     if (outcome !== 'granted') return outcome === 'overloaded' ? 'quota' : outcome;
-    this.#filters.add(filter, qos);
+    this.#filters.set(filter, { levels: filter.split('/'), qos });
     return undefined;
   }
 
@@ -204,18 +233,18 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       this.#handlers?.onUnsubscribe(filter);
       return codes.success;
     });
-    this.#deps.channel.send(writeUnsuback(this.#deps.request.version, packetId, granted));
+    this.#deps.connection.send(writeUnsuback(this.#deps.terms.level, packetId, granted));
   }
 
   #onDisconnect(code: number): void {
     // With the code 0x04 the client asks for its will (MQTT 5, 3.14.2.1).
     this.#end(code === 0 ? 'left' : 'lost');
-    this.#deps.channel.end();
+    this.#deps.connection.end();
   }
 
   #findSendFault(message: TransportMessage, qos: 0 | 1 | undefined): ClusterError | undefined {
-    const { channel, request, options, counters } = this.#deps;
-    if (this.#hasEnded || channel.closed) {
+    const { connection, terms, counters } = this.#deps;
+    if (this.#hasEnded || connection.closed) {
       return new ClusterError('unavailable', `client ${this.clientId} is not connected`);
     }
     if (qos === undefined) {
@@ -223,18 +252,18 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     }
     const headers = headersSizeMax(message.headers);
     if (headers > headersBytesMax) return new ClusterError('too-large', `headers beyond ${headersBytesMax} bytes`);
-    if (message.payload.length + 3 * message.topic.length + headers + packetOverheadBytes > request.packetBytesMax) {
-      const why = `client ${this.clientId} accepts packets of up to ${request.packetBytesMax} bytes`;
+    if (message.payload.length + 3 * message.topic.length + headers + packetOverheadBytes > terms.packetBytesMax) {
+      const why = `client ${this.clientId} accepts packets of up to ${terms.packetBytesMax} bytes`;
       return new ClusterError('too-large', why);
     }
-    if (!channel.holdsMoreThan(options.bufferedBytesMax)) return undefined;
+    if (!connection.isFull) return undefined;
     counters.outgoingDropped += 1;
     return new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
   }
 
   /** The packet identifier 0 means QoS 0. */
   #publish({ topic, payload, headers, retain = false }: TransportMessage, packetId: number): void {
-    const { channel, request } = this.#deps;
+    const { connection, terms } = this.#deps;
     const qos = packetId === 0 ? 0 : 1;
     const message = new Message({
       topic,
@@ -243,8 +272,8 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       retain,
       properties: { userProperties: Object.entries(headers) },
     });
-    channel.send(
-      writePublish(request.version, message, { qos, packetId, retain, dup: false, own: undefined, omitTopic: false }),
+    connection.send(
+      writePublish(terms.level, message, { qos, packetId, retain, dup: false, own: undefined, omitTopic: false }),
     );
   }
 
@@ -253,8 +282,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     if (this.#hasEnded) return;
     if (reason === 'too-large') counters.tooLarge += 1;
     else counters.malformed += 1;
-    this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
-    this.#disconnect(reason, 'protocol');
+    this.onFault(reason);
   }
 
   /** Once for each connection, because a device sends each message in the same way. */
@@ -276,27 +304,28 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   /** Closes the connection from this side. */
   #disconnect(reason: MqttReason, end: ClientEnd): void {
     if (this.#hasEnded) return;
-    const { channel, request } = this.#deps;
-    if (request.version === 5) channel.send(writeReason('disconnect', reasonCodes[reason]));
+    const { connection, terms } = this.#deps;
+    if (terms.level === 5) connection.send(writeReason('disconnect', reasonCodes[reason]));
     this.#end(end);
     // A client that does not read would delay a graceful close.
-    if (end === 'silent') channel.destroy();
-    else channel.end();
+    if (end === 'silent') connection.destroy();
+    else connection.end();
   }
 
   #end(end: ClientEnd): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#deps.onEnded(this);
-    this.#outgoing.end();
+    this.#cancelWatch?.();
+    this.#window.end();
     if (end !== 'left') this.#deliverWill();
     this.#handlers?.onClosed(end);
   }
 
   #deliverWill(): void {
-    const { request, grant, counters } = this.#deps;
-    if (request.will === undefined || grant.ownsWill === true) return;
-    const { retain = false, ...message } = request.will.message;
+    const { will, counters } = this.#deps;
+    if (will === undefined) return;
+    const { retain = false, ...message } = will;
     if (retain) counters.retainIgnored += 1;
     // Nobody waits for the outcome of a will.
     Promise.resolve(this.#deliver(message)).catch(() => undefined);

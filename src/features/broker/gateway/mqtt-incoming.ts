@@ -1,24 +1,22 @@
 import type { MessageOutcome, TransportMessage } from '../../devices/api/device.js';
-import type { MqttChannel } from './mqtt-channel.js';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
 import type { MqttCounters } from './mqtt-counters.js';
-import { bytesToPayload, judgeTopic, type MqttVersion, propertiesToHeaders } from './mqtt-packets.js';
+import { bytesToPayload, judgeTopic, propertiesToHeaders } from './mqtt-packets.js';
 import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { PacketIdSet } from './packet-id-set.js';
-import type { PublishPacket } from '../../../io/mqtt/machine/packets.js';
+import type { MqttLevel, PublishPacket } from '../../../io/mqtt/machine/packets.js';
 import { readPublishStart } from '../../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.js';
 
 /** What receiving messages needs. */
 export interface IncomingDeps {
-  readonly channel: MqttChannel;
+  readonly connection: PacketConnection;
   readonly counters: MqttCounters;
-  readonly version: MqttVersion;
+  readonly version: MqttLevel;
   /** Messages that can wait for their acknowledgement. */
   readonly inFlightMax: number;
-  /** The owner wants the retain flag of messages. */
-  readonly retain: boolean;
   readonly deliver: (message: TransportMessage) => MessageOutcome | Promise<MessageOutcome>;
   /** The client broke a rule: closes the connection. */
   readonly violate: (reason: MqttReason) => void;
@@ -68,10 +66,10 @@ export class MqttIncoming {
 
   /** The client has seen PUBREC and forgets the message. */
   onPubrel(packetId: number): void {
-    const { channel, version, violate } = this.#deps;
+    const { connection, version, violate } = this.#deps;
     if (packetId === 0) return violate('protocol-error');
     const isKnown = this.#unreleased.delete(packetId);
-    channel.send(writeAcknowledgement('pubcomp', packetId, isKnown || version === 4 ? 0 : codes.packetIdUnknown));
+    connection.send(writeAcknowledgement('pubcomp', packetId, isKnown || version === 4 ? 0 : codes.packetIdUnknown));
   }
 
   /** A packet above the size limit has passed. `start` is its beginning. */
@@ -89,17 +87,16 @@ export class MqttIncoming {
   }
 
   #deliver(packet: PublishPacket): FrameAnswer {
-    const { counters, retain, deliver, onIgnored } = this.#deps;
+    const { counters, deliver, onIgnored } = this.#deps;
     const { topic, qos, packetId } = packet;
-    if (packet.retain && !retain) {
+    if (packet.retain) {
       counters.retainIgnored += 1;
       onIgnored(topic, 'the retain flag');
     }
     const { headers, dropped } = propertiesToHeaders(packet.properties.userProperties);
     counters.headersDropped += dropped;
     if (dropped > 0) onIgnored(topic, 'user properties above the limits of an event');
-    const message: TransportMessage = { topic, payload: bytesToPayload(packet.payload), qos, headers };
-    const outcome = deliver(packet.retain && retain ? { ...message, retain } : message);
+    const outcome = deliver({ topic, payload: bytesToPayload(packet.payload), qos, headers });
     if (typeof outcome === 'string') return this.#answer(packetId, qos, outcome);
     const waiting = { packetId, qos, outcome: undefined };
     void this.#settle(waiting, outcome);
@@ -141,13 +138,13 @@ export class MqttIncoming {
       this.#waiting.shift();
       this.#acknowledge(first.packetId, first.qos, first.outcome);
     }
-    this.#deps.channel.proceed();
+    this.#deps.connection.proceed();
   }
 
   #acknowledge(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAnswer {
-    const { counters, channel, version } = this.#deps;
+    const { counters, connection, version } = this.#deps;
     if (outcome !== 'taken' && outcome !== 'no-subscribers') counters.messagesRefused += 1;
-    if (qos === 0 || channel.closed) return 'more';
+    if (qos === 0 || connection.closed) return 'more';
     if (outcome === 'retry' || (outcome === 'overloaded' && version === 4)) {
       this.#deps.postpone();
       return 'stop';
@@ -155,7 +152,7 @@ export class MqttIncoming {
     const code = version === 4 ? 0 : outcomeCodes[outcome];
     // After a refusal the client sends no PUBREL (MQTT 5, 4.3.3).
     if (qos === 2 && code >= 0x80) this.#unreleased.delete(packetId);
-    channel.send(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId, code));
+    connection.send(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId, code));
     return 'more';
   }
 }

@@ -1,6 +1,8 @@
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
+import type { LimitedLog } from '../../../base/limited-log.js';
 
-/** The reason codes of MQTT 5, section 2.4, by the words that logs and session owners use. */
+/** The reason codes of MQTT 5, section 2.4, by the words that logs use. */
 export const reasonCodes = {
   malformed: codes.malformed,
   'protocol-error': codes.protocolError,
@@ -10,7 +12,6 @@ export const reasonCodes = {
   'not-authorized': codes.notAuthorized,
   unavailable: codes.unavailable,
   busy: codes.busy,
-  'use-another-server': codes.useAnotherServer,
   stopping: codes.stopping,
   'auth-method': codes.authMethod,
   'keep-alive': codes.keepAlive,
@@ -22,15 +23,33 @@ export const reasonCodes = {
   'too-large': codes.tooLarge,
   quota: codes.quota,
   'payload-invalid': codes.payloadInvalid,
-  'retain-unsupported': 0x9a,
-  'qos-unsupported': 0x9b,
   'shared-unsupported': 0x9e,
   'identifier-unsupported': 0xa1,
 };
 
-/** Whether a reason ends by itself. It must not be told in a CONNACK: many clients never connect again after a refusal. */
-export function isPassing(code: number): boolean {
-  return code === codes.unavailable || code === codes.busy;
+interface Refusal {
+  readonly clientId: string;
+  readonly code: number;
+  readonly reason: string;
+  readonly connack: Uint8Array | undefined;
+}
+
+/** Counts, logs and ends a connection. A reason that ends by itself gets no CONNACK: many clients never connect again after a refusal. */
+export function refuseClient(
+  { counters, log }: { readonly counters: Record<'refused' | 'postponed', number>; readonly log: LimitedLog },
+  connection: PacketConnection,
+  { clientId, code, reason, connack }: Refusal,
+): void {
+  const facts = { clientId, remote: connection.remote, reason };
+  if (code === codes.unavailable || code === codes.busy) {
+    counters.postponed += 1;
+    log.warn('an MQTT client cannot be admitted now; it must connect again', facts);
+  } else {
+    counters.refused += 1;
+    log.warn('an MQTT client was refused', facts);
+    if (connack !== undefined) connection.send(connack);
+  }
+  connection.end();
 }
 
 /** Why the gateway refuses a request or closes a connection. */

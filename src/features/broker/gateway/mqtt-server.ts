@@ -3,23 +3,13 @@ import { assert, must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import type { Logger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
 import { waitFor } from '../../../base/time/waiting.js';
 import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.js';
-import type { DeviceClient, NetworkComponent } from '../../devices/api/device.js';
-import type { PacketOwner } from '../../../io/mqtt/packet-owner.js';
-import type { SessionGrant, SessionOwner } from '../../devices/api/session-owner.js';
 import { ConnectQueue } from './connect-queue.js';
-import { DeviceSessions } from './device-sessions.js';
 import { MqttChannel } from './mqtt-channel.js';
-import { MqttClient } from './mqtt-client.js';
-import { createConnack, silenceMaxOf } from './mqtt-connack.js';
-import type { ConnectRequest } from './mqtt-connect.js';
 import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
-import { MqttHandshake } from './mqtt-handshake.js';
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
-import { PacketPort } from './packet-port.js';
-import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
+import { PacketPort, type PortOwner } from './packet-port.js';
 import type { Metrics } from '../../../io/metrics/api.js';
 import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
 
@@ -27,34 +17,27 @@ import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-lim
 export interface MqttDeps {
   readonly connections: Pick<Connections, 'listen'>;
   readonly clock: Clock;
-  /** Draws client ids for clients without one. */
-  readonly random: Random;
   readonly logger: Logger;
   readonly metrics?: Metrics;
   /** What `connections` carry MQTT in, as in a URL. @defaultValue 'mqtt' */
   readonly scheme?: string;
 }
 
-/**
- * Listens for MQTT clients (3.1.1 and 5). It converts bytes to packets and keeps the rules of the protocol. A session owner decides about each client
- * and gets its messages, subscriptions and end. `start` uses the owner for device gateways; `serve` takes any other.
- */
-export class MqttServer implements NetworkComponent {
-  readonly kind = 'mqtt';
+/** The MQTT listener. It limits connections, time and memory, and cuts the bytes into packets for its owner: a broker or a gateway. */
+export class MqttServer {
+  /** A gateway adds its own counts and lines to these. */
+  readonly counters: MqttCounters = createMqttCounters();
+  readonly log: LimitedLog;
   readonly #deps: MqttDeps;
   readonly #options: ResolvedMqttOptions;
-  readonly #counters = createMqttCounters();
-  readonly #log: LimitedLog;
   readonly #channels = new Set<MqttChannel>();
-  readonly #clients = new Set<MqttClient>();
   readonly #queue: ConnectQueue;
   readonly #strangers: StrangerLimit;
   /** The places of the connections that have not begun. */
   readonly #places = new WeakMap<Connection, Stranger>();
   #connecting = 0;
   #server: ConnectionServer | undefined;
-  #owner: SessionOwner | undefined;
-  #packetOwner: PacketOwner | undefined;
+  #owner: PortOwner | undefined;
   #stopping: Promise<void> | undefined;
   #onEmpty: (() => void) | undefined;
 
@@ -62,9 +45,9 @@ export class MqttServer implements NetworkComponent {
   constructor(deps: MqttDeps, options: MqttOptions) {
     this.#deps = deps;
     this.#options = resolveMqttOptions(options);
-    this.#log = new LimitedLog(deps.logger, deps.clock);
+    this.log = new LimitedLog(deps.logger, deps.clock);
     this.#queue = new ConnectQueue(deps.clock, this.#options.connectTimeoutMs, (connection) => {
-      reportConnectTimeout({ counters: this.#counters, log: this.#log, remote: connection.remote });
+      reportConnectTimeout({ counters: this.counters, log: this.log, remote: connection.remote });
       this.#discard(connection);
     });
     const { connectingMax, connectBytesMax } = this.#options;
@@ -76,40 +59,10 @@ export class MqttServer implements NetworkComponent {
     return this.#server?.local ?? this.#options.listen;
   }
 
-  /** The counters as they are now; the object changes with them. */
-  get counters(): Readonly<MqttCounters> {
-    return this.#counters;
-  }
-
-  stats(): Readonly<Record<keyof MqttCounters, number>> {
-    return { ...this.#counters };
-  }
-
-  start(accept: (client: DeviceClient) => void): Promise<void> {
-    const { random, logger } = this.#deps;
-    const { authenticate } = this.#options;
-    return this.serve(new DeviceSessions({ authenticate, random, logger, counters: this.#counters, accept }));
-  }
-
-  /** Starts to listen for an owner of sessions. Rejects like `start`. */
-  async serve(owner: SessionOwner): Promise<void> {
-    assert(!this.#isOwned, 'a listener that was not started before');
+  /** Starts to listen. Rejects with `address-in-use` or `unavailable`. */
+  async servePackets(owner: PortOwner): Promise<void> {
+    assert(this.#owner === undefined, 'a listener that was not started before');
     this.#owner = owner;
-    await this.#listen();
-  }
-
-  /** Starts to listen for an owner that reads and writes the packets itself. Rejects like `start`. */
-  async servePackets(owner: PacketOwner): Promise<void> {
-    assert(!this.#isOwned, 'a listener that was not started before');
-    this.#packetOwner = owner;
-    await this.#listen();
-  }
-
-  get #isOwned(): boolean {
-    return this.#owner !== undefined || this.#packetOwner !== undefined;
-  }
-
-  async #listen(): Promise<void> {
     const { connections, logger } = this.#deps;
     const server = await connections.listen(this.#options.listen, (connection) => this.#onConnection(connection));
     this.#server = server;
@@ -133,7 +86,7 @@ export class MqttServer implements NetworkComponent {
 
   async #stop(): Promise<void> {
     await this.closePort();
-    for (const client of this.#clients) client.close('stopping');
+    this.#owner?.onStop?.();
     // Connections without a CONNACK get no reason.
     for (const channel of this.#channels) channel.end();
     if (this.#channels.size === 0) return;
@@ -151,10 +104,10 @@ export class MqttServer implements NetworkComponent {
     const drop = (): void => this.#drop(connection);
     const stranger = hasCapacity ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
     if (stranger === undefined) {
-      this.#counters.overLimit += 1;
+      this.counters.overLimit += 1;
       const limits = { clientsMax, connectingMax };
       if (this.#stopping === undefined) {
-        this.#log.warn('an MQTT connection was closed, because there are too many', limits);
+        this.log.warn('an MQTT connection was closed, because there are too many', limits);
       }
       this.#discard(connection);
       return;
@@ -165,7 +118,7 @@ export class MqttServer implements NetworkComponent {
   }
 
   #drop(connection: Connection): void {
-    this.#counters.overLimit += 1;
+    this.counters.overLimit += 1;
     if (this.#queue.delete(connection)) this.#discard(connection);
     else connection.destroy();
   }
@@ -186,40 +139,21 @@ export class MqttServer implements NetworkComponent {
     const channel = new MqttChannel(parts, connectBytesMax, stranger);
     this.#channels.add(channel);
     this.#connecting += 1;
-    this.#counters.accepted += 1;
-    this.#counters.connections += 1;
-    channel.open(this.#packetOwner === undefined ? this.#greet(channel, connection) : this.#open(channel, connection));
+    this.counters.accepted += 1;
+    this.counters.connections += 1;
+    channel.open(this.#open(channel, connection));
   }
 
-  /** A connection of an owner that takes sessions. */
-  #greet(channel: MqttChannel, { remote, certificate }: Connection): MqttHandshake {
-    const owner = this.#owner;
-    assert(owner !== undefined, 'an owner for the connections of a started listener');
-    return new MqttHandshake({
-      channel,
-      clock: this.#deps.clock,
-      timeoutMs: this.#options.connectTimeoutMs,
-      counters: this.#counters,
-      log: this.#log,
-      remote,
-      certificate,
-      owner,
-      admit: (request, grant) => this.#admit(channel, { request, grant, remote }),
-      onDone: this.#onConnected,
-    });
-  }
-
-  /** A connection of an owner that takes packets. */
   #open(channel: MqttChannel, { remote, certificate }: Connection): PacketPort {
-    const owner = this.#packetOwner;
+    const owner = this.#owner;
     assert(owner !== undefined, 'an owner for the packets of a started listener');
     const { connectTimeoutMs: timeoutMs, packetBytesMax, bufferedBytesMax } = this.#options;
     return new PacketPort({
       scheme: this.#deps.scheme ?? 'mqtt',
       channel,
       clock: this.#deps.clock,
-      counters: this.#counters,
-      log: this.#log,
+      counters: this.counters,
+      log: this.log,
       remote,
       certificate,
       owner,
@@ -232,7 +166,7 @@ export class MqttServer implements NetworkComponent {
   }
 
   readonly #count = (change: 1 | -1): void => {
-    this.#counters.clients += change;
+    this.counters.clients += change;
   };
 
   /** A client is admitted or has gone: the next connection of the queue can begin. */
@@ -242,43 +176,12 @@ export class MqttServer implements NetworkComponent {
     if (next !== undefined) this.#begin(next);
   };
 
-  #admit(channel: MqttChannel, admitted: Admitted): MqttClient {
-    const { request, grant } = admitted;
-    const options = this.#options;
-    const client = new MqttClient({
-      ...admitted,
-      channel,
-      clock: this.#deps.clock,
-      options,
-      counters: this.#counters,
-      log: this.#log,
-      onEnded: (ended) => {
-        this.#clients.delete(ended);
-        this.#counters.clients = this.#clients.size;
-        grant.onEnded?.();
-      },
-    });
-    this.#clients.add(client);
-    this.#counters.clients = this.#clients.size;
-    channel.version = request.version;
-    channel.handOver(client, options.packetBytesMax);
-    channel.watch(silenceMaxOf(request, options));
-    channel.send(must(writeConnack(request.version, createConnack(request, grant, options)), 'a CONNACK'));
-    return client;
-  }
-
   readonly #onGone = (channel: MqttChannel): void => {
     this.#channels.delete(channel);
-    this.#counters.connections = this.#channels.size;
+    this.counters.connections = this.#channels.size;
     if (this.#channels.size === 0) this.#onEmpty?.();
   };
 }
 
 /** Connections that can wait for each one in its CONNECT phase. Each of them needs a little memory. */
 const queueFactor = 4;
-
-interface Admitted {
-  readonly request: ConnectRequest;
-  readonly grant: SessionGrant;
-  readonly remote: string;
-}

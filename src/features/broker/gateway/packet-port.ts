@@ -1,13 +1,24 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
-import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../../io/mqtt/packet-owner.js';
+import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 
-/** What a connection of a packet owner needs. */
+/** Takes the connections of a listener. Every `PacketOwner` is one. */
+export interface PortOwner {
+  /** As in `PacketOwner`. An owner that reads nothing else before its CONNACK may return no handlers, and give them to `handOver`. */
+  onConnect(packet: Uint8Array, port: PacketPort): PortHandlers | undefined;
+  /** The listener ends all connections next. */
+  onStop?(): void;
+}
+
+/** See `PacketHandlers`. */
+export type PortHandlers = Omit<PacketHandlers, 'onLarge' | 'onDrain'> & Pick<ChannelOwner, 'onLarge' | 'onDrain'>;
+
+/** What a connection needs. */
 export interface PacketPortDeps {
   readonly channel: MqttChannel;
   readonly clock: Clock;
@@ -16,7 +27,7 @@ export interface PacketPortDeps {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly scheme: string;
-  readonly owner: PacketOwner;
+  readonly owner: PortOwner;
   /** Time until the client must be admitted. */
   readonly timeoutMs: number;
   /** Largest packet of an admitted client. */
@@ -33,9 +44,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly #deps: PacketPortDeps;
-  #handlers: PacketHandlers | undefined;
+  #handlers: PortHandlers | undefined;
   #cancelTimer: CancelTimer | undefined;
-  #state: 'connecting' | 'admitted' | 'over' = 'connecting';
+  #isConnecting = true;
+  #isCounted = false;
   /** `proceed` was called inside `onConnect`. */
   #mayProceed = false;
 
@@ -68,17 +80,31 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return this.#deps.channel.wasClosedByPeer;
   }
 
-  admit({ silenceMs, keepsLarge }: PacketLimits): void {
-    if (this.#state !== 'connecting' || this.closed) return;
-    const { channel, packetBytesMax, onDone, count } = this.#deps;
-    this.#state = 'admitted';
+  admit(limits: PacketLimits): void {
+    if (!this.#isConnecting || this.closed) return;
+    this.handOver(limits);
+    this.#isCounted = true;
+    this.#deps.count(1);
+    this.endHandshake();
+  }
+
+  /** The first step of `admit`, for an owner that counts its clients and calls `endHandshake` itself. */
+  handOver({ silenceMs, keepsLarge }: PacketLimits, handlers = this.#handlers): void {
+    const { channel, packetBytesMax } = this.#deps;
+    this.#handlers = handlers;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     channel.version = keepsLarge ? 4 : 5;
     channel.handOver(this, packetBytesMax);
     channel.watch(silenceMs);
-    count(1);
-    onDone();
+  }
+
+  /** Lets the next connection of the queue begin. Idempotent. */
+  endHandshake(): void {
+    if (!this.#isConnecting) return;
+    this.#isConnecting = false;
+    this.#cancelTimer?.();
+    this.#deps.onDone();
   }
 
   proceed(): void {
@@ -112,12 +138,12 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   onFrame(bytes: Uint8Array): FrameAnswer {
     if (this.#handlers !== undefined) return this.#handlers.onPacket(bytes);
-    this.#handlers = this.#deps.owner.onConnect(bytes, this);
+    this.#handlers = this.#deps.owner.onConnect(bytes, this) ?? this.#handlers;
     return this.#mayProceed ? 'more' : 'wait';
   }
 
   onLarge(start: Uint8Array): FrameAnswer {
-    return this.#handlers?.onLarge(start) ?? 'stop';
+    return this.#handlers?.onLarge?.(start) ?? 'stop';
   }
 
   onGarbage(fault: 'malformed' | 'too-large'): void {
@@ -140,7 +166,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   onDrain(): void {
-    this.#handlers?.onDrain();
+    this.#handlers?.onDrain?.();
   }
 
   onHangUp(): void {
@@ -152,17 +178,13 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   onClosed(): void {
-    const { onDone, count } = this.#deps;
-    const before = this.#state;
-    this.#state = 'over';
-    this.#cancelTimer?.();
-    if (before === 'admitted') count(-1);
-    else onDone();
+    if (this.#isCounted) this.#deps.count(-1);
+    this.endHandshake();
     this.#handlers?.onClosed();
   }
 
   #onTimeout(): void {
-    if (this.#state !== 'connecting') return;
+    if (!this.#isConnecting) return;
     reportConnectTimeout(this.#deps);
     // MQTT.js tries again after an orderly close, but its `connectAsync` gives up after a reset.
     if (this.#handlers === undefined) this.#deps.channel.destroy();

@@ -3,8 +3,8 @@ import type { ConnectAttempt, DeviceClient, DeviceRef, TransportMessage } from '
 import type { LoginPass } from './login-pass.js';
 
 /**
- * Decides about each MQTT client before it gets an answer: who it is, which session it gets and what it may use. The device gateway is one owner,
- * a broker is another. A listener has one owner.
+ * Decides about each MQTT client before it gets an answer: who it is, which session it gets and what it may use. It is for the
+ * listeners of programs: no gateway or broker takes one.
  */
 export interface SessionOwner {
   /**

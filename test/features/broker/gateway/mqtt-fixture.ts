@@ -2,7 +2,7 @@ import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser
 import { MemoryNetwork } from '../../../../src/io/transport/memory-network.js';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.js';
-import { MqttServer } from '../../../../src/features/broker/gateway/mqtt-server.js';
+import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.js';
 import type { Connection } from '../../../../src/io/transport/connections.js';
 import type {
   ClientEnd,
@@ -17,14 +17,14 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 export class MqttFixture {
   readonly simulator: Simulator;
   readonly network: MemoryNetwork;
-  readonly server: MqttServer;
+  readonly server: GatewayServer;
   readonly warnings: LogFields[] = [];
   readonly owner: RecordingOwner = new RecordingOwner();
 
   constructor(options: Partial<MqttOptions> = {}, seed = 1) {
     this.simulator = new Simulator({ seed });
     this.network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
-    this.server = new MqttServer(
+    this.server = new GatewayServer(
       {
         connections: this.network.host('127.0.0.1').connections,
         clock: this.simulator,

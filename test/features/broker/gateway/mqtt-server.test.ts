@@ -3,7 +3,7 @@ import type { Packet } from 'mqtt-packet';
 import { ClusterError } from '../../../../src/base/errors.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { textToBytes } from '../../../../src/base/text.js';
-import { MqttServer } from '../../../../src/features/broker/gateway/mqtt-server.js';
+import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.js';
 import type {
   Admission,
   ConnectAttempt,
@@ -225,6 +225,19 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.clients, 1);
       assert.deepEqual(await second.say({ cmd: 'pingreq' }), ['pingresp']);
     });
+
+    it('assigns a different id to each client without one', async () => {
+      const fixture = await new MqttFixture().start();
+      for (let count = 0; count < 20; count += 1) await fixture.connect({ clientId: '' });
+      assert.equal(new Set(fixture.owner.clients.map(({ clientId }) => clientId)).size, 20);
+    });
+
+    it('forgets a client that has ended', async () => {
+      const fixture = await new MqttFixture().start();
+      await (await fixture.connect({ clientId: 'c1' })).say({ cmd: 'disconnect' });
+      await fixture.connect({ clientId: 'c1' });
+      assert.deepEqual([fixture.server.counters.takenOver, fixture.server.counters.clients], [0, 1]);
+    });
   });
 
   describe('with an authenticate hook', () => {
@@ -310,6 +323,18 @@ describe('an MQTT listener', () => {
       assert.deepEqual([client.take(), client.closed], [[], true]);
     });
 
+    it('leaves the connected client alone when another one has gone before its answer', async () => {
+      const late = deferred<Admission>();
+      const answers = [admit];
+      const fixture = await new MqttFixture({ authenticate: () => answers.pop() ?? late.promise }).start();
+      const first = await fixture.connect({ clientId: 'c1' });
+      (await fixture.connect({ clientId: 'c1' })).connection.destroy();
+      await first.turn();
+      late.resolve(admit);
+      await first.turn();
+      assert.deepEqual([first.closed, fixture.owner.takeLog(), fixture.server.counters.clients], [false, ['c1 in'], 1]);
+    });
+
     it('lets no other user take a client id', async () => {
       const fixture = await new MqttFixture({ authenticate: () => admit }).start();
       const owner = await fixture.connect({ clientId: 'c1', username: 'anna' });
@@ -322,7 +347,7 @@ describe('an MQTT listener', () => {
     });
 
     it('is required for an address that others can reach', () => {
-      const make = (listen: string, more: object): MqttServer => {
+      const make = (listen: string, more: object): GatewayServer => {
         const { simulator, network } = new MqttFixture();
         const { connections } = network.host('x');
         const deps = {
@@ -331,7 +356,7 @@ describe('an MQTT listener', () => {
           random: simulator.random,
           logger: silentLogger,
         };
-        return new MqttServer(deps, { listen: { host: listen, port: 1883 }, ...more });
+        return new GatewayServer(deps, { listen: { host: listen, port: 1883 }, ...more });
       };
       assert.throws(
         () => make('0.0.0.0', {}),
@@ -808,7 +833,7 @@ describe('an MQTT listener', () => {
 for (const protocolVersion of [4, 5] as const) {
   checkNetworkComponent({ describe, it }, `MQTT at protocol level ${protocolVersion}`, async () => {
     const fixture = new MqttFixture();
-    const rival = new MqttServer(
+    const rival = new GatewayServer(
       {
         connections: fixture.network.host('127.0.0.1').connections,
         clock: fixture.simulator,

@@ -1,0 +1,103 @@
+import { must } from '../../../base/assert.js';
+import type { ConnectPacket, WillFields } from '../../../io/mqtt/machine/packets.js';
+import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.js';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
+import type { TransportMessage } from '../../devices/api/device.js';
+import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.js';
+import type { CommandRules } from '../devices/command-window.js';
+import { withoutPairs } from '../kept-connect.js';
+import type { ResolvedMqttOptions } from './mqtt-options.js';
+import { isCleanText, isPublishTopic, propertiesToHeaders } from './mqtt-packets.js';
+import type { MqttReason } from './mqtt-reasons.js';
+
+/** The settings with which a gateway uses parts of the broker. */
+export interface GatewayPreset {
+  readonly limits: TermLimits & Pick<ResolvedMqttOptions, 'packetBytesMax'>;
+  readonly commandRules: CommandRules;
+}
+
+/** A gateway stores nothing, and its commands have all packet identifiers. */
+export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset {
+  return {
+    limits: { ...options, sessionExpiryMaxMs: 0, topicAliasMax: 0, retainAvailable: false, qosMax: 2 },
+    commandRules: {
+      firstId: 1,
+      reusesIds: false,
+      waitingMax: options.queueMax,
+      texts: {
+        full: `${options.queueMax} messages already wait for the device`,
+        withdrawn: 'the message was not sent, because the device had too many in flight',
+        unacknowledged: 'the device disconnected before it acknowledged the message',
+        unsent: 'the device disconnected before the message was sent',
+      },
+      refusalToText: (code) => `the device refused the message with reason code ${code}`,
+    },
+  };
+}
+
+/** The CONNACK of an admitted client: that of a broker, and what a gateway lacks (MQTT 5, 3.2.2.3). */
+export function writeWelcome(
+  connect: ConnectPacket,
+  terms: ClientTerms,
+  clientId: string,
+  { limits }: GatewayPreset,
+): Uint8Array {
+  const { packetBytesMax } = limits;
+  const assignedClientId = connect.clientId === '' ? clientId : undefined;
+  const properties = {
+    sessionExpiry: 0,
+    ...connackProperties(connect, terms, { limits, packetBytesMax, assignedClientId }),
+    packetBytesMax: packetBytesMax + packetHeaderBytesMax,
+    topicAliasMax: 0,
+    wildcardsAvailable: 1,
+    subscriptionIdsAvailable: 0,
+    sharedAvailable: 0,
+  };
+  return must(writeConnack(connect.level, { sessionPresent: false, code: 0, properties }), 'a CONNACK');
+}
+
+/** The Maximum Packet Size of MQTT includes the header; our limit does not. */
+const packetHeaderBytesMax = 5;
+
+/** A CONNECT as it is kept during the login, without the user properties that nobody reads. */
+export interface DeviceConnect extends ConnectPacket {
+  /** In place of `will`. */
+  readonly lastMessage: TransportMessage | undefined;
+}
+
+/** Returns the CONNECT, or why a gateway refuses it (MQTT 3.1.1 and 5, section 3.1). A malformed one gets no answer. */
+export function judgeConnect(packet: ConnectResult): DeviceConnect | MqttReason {
+  if (isOtherVersion(packet)) return 'version-unsupported';
+  if (packet.kind === 'refused') return packet.fault === 'malformed' ? 'malformed' : 'protocol-error';
+  const { level, user, password, will } = packet;
+  if (user !== undefined && !isCleanText(user)) return 'malformed';
+  const reason = findConnectFault(packet);
+  if (reason !== undefined) return reason;
+  if (will !== undefined && !isPublishTopic(will.topic)) return level === 5 ? 'topic-invalid' : 'malformed';
+  const kept = withoutPairs({ ...packet, will: undefined, password: password && Uint8Array.from(password) });
+  return { ...kept, lastMessage: will && toWillMessage(will) };
+}
+
+/** Only the broker serves MQTT 3.1, and bridges of mosquitto. */
+function isOtherVersion(packet: ConnectResult): boolean {
+  return packet.level === 3 || (packet.kind === 'connect' ? packet.isBridge === true : packet.fault === 'version');
+}
+
+function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {
+  if (properties.authMethod !== undefined) return 'auth-method';
+  // MQTT 3.1.1, 3.1.3.1: a client without an id cannot have a stored session.
+  if (!isClientId(clientId) || (level === 4 && clientId === '' && !cleanStart)) return 'client-id-invalid';
+  return properties.receiveMax === 0 || properties.packetBytesMax === 0 ? 'protocol-error' : undefined;
+}
+
+/** MQTT asks servers to accept 23 characters. Real client ids are longer. */
+const clientIdLengthMax = 256;
+
+function isClientId(clientId: string): boolean {
+  return clientId.length <= clientIdLengthMax && isCleanText(clientId);
+}
+
+function toWillMessage({ topic, payload, qos, retain, properties }: WillFields): TransportMessage {
+  const { headers } = propertiesToHeaders(properties.userProperties);
+  return { topic, payload: Uint8Array.from(payload), qos, retain, headers };
+}

@@ -1,0 +1,202 @@
+import type { Address } from '../../../base/address.js';
+import type { Random } from '../../../base/random.js';
+import { type MqttLevel, noProperties } from '../../../io/mqtt/machine/packets.js';
+import { readConnect } from '../../../io/mqtt/machine/read-connect.js';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
+import type { Admission, Authenticate, DeviceClient, DeviceRef, NetworkComponent } from '../../devices/api/device.js';
+import { findTerms } from '../client-terms.js';
+import {
+  createGatewayPreset,
+  type DeviceConnect,
+  type GatewayPreset,
+  judgeConnect,
+  writeWelcome,
+} from './gateway-preset.js';
+import { MqttClient } from './mqtt-client.js';
+import type { MqttCounters } from './mqtt-counters.js';
+import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
+import { type MqttReason, reasonCodes, refuseClient } from './mqtt-reasons.js';
+import { type MqttDeps, MqttServer } from './mqtt-server.js';
+import type { PacketPort } from './packet-port.js';
+
+interface GatewayDeps extends MqttDeps {
+  /** Draws client ids for clients without one. */
+  readonly random: Random;
+}
+
+/**
+ * Admits devices at an MQTT listener. The program's hook decides who may connect. Sessions are local and end with their connection, and a new
+ * connection takes the client id over from an earlier one.
+ */
+export class GatewayServer implements NetworkComponent {
+  readonly kind = 'mqtt';
+  readonly counters: MqttCounters;
+  readonly #deps: GatewayDeps;
+  readonly #options: ResolvedMqttOptions;
+  readonly #preset: GatewayPreset;
+  readonly #server: MqttServer;
+  readonly #clients = new Set<MqttClient>();
+  readonly #byId = new Map<string, MqttClient>();
+  #accept: ((client: DeviceClient) => void) | undefined;
+
+  /** Throws `invalid-options` or `insecure-address`. */
+  constructor(deps: GatewayDeps, options: MqttOptions) {
+    this.#deps = deps;
+    this.#options = resolveMqttOptions(options);
+    this.#preset = createGatewayPreset(this.#options);
+    this.#server = new MqttServer(deps, options);
+    this.counters = this.#server.counters;
+  }
+
+  get local(): Address {
+    return this.#server.local;
+  }
+
+  stats(): Readonly<Record<keyof MqttCounters, number>> {
+    return { ...this.counters };
+  }
+
+  start(accept: (client: DeviceClient) => void): Promise<void> {
+    this.#accept ??= accept;
+    return this.#server.servePackets({
+      onConnect: (packet, port) => {
+        this.#onConnect(packet, port);
+      },
+      onStop: () => {
+        for (const client of this.#clients) client.close('stopping');
+      },
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#server.stop();
+  }
+
+  #onConnect(bytes: Uint8Array, port: PacketPort): void {
+    const { authenticate } = this.#options;
+    const packet = readConnect(bytes, true);
+    const verdict = judgeConnect(packet);
+    if (verdict === 'malformed') port.onGarbage(verdict);
+    else if (typeof verdict === 'string') this.#refuse(port, packet.level, verdict, '');
+    else if (authenticate === undefined) this.#admit(port, verdict, () => true);
+    else void this.#ask(port, verdict, authenticate);
+  }
+
+  async #ask(port: PacketPort, connect: DeviceConnect, authenticate: Authenticate): Promise<void> {
+    const { logger } = this.#deps;
+    const { level, clientId, user, password } = connect;
+    const { remote, certificate } = port;
+    // A client that waited in the queue may have gone. That is known one step later than its bytes, and then the hook is not needed.
+    await Promise.resolve();
+    if (port.closed) return;
+    let admission: Admission = { kind: 'refused', reason: 'unavailable' };
+    try {
+      const answer: unknown = await authenticate({ clientId, user, password, remote, certificate });
+      if (isAdmission(answer)) admission = copyAdmission(answer);
+      else logger.error('the authenticate hook returned neither an admission nor a refusal', { clientId, remote });
+    } catch (error) {
+      logger.error('the authenticate hook failed', { clientId, remote, error });
+    }
+    if (admission.kind === 'refused') this.#refuse(port, level, admission.reason, clientId);
+    else this.#admit(port, connect, this.#guard(admission.allows, clientId, remote), admission.pass);
+  }
+
+  /** Calls the hook's `allows` for messages of devices. An error there must not end the process, so it counts as a no. */
+  #guard(allows: (device: DeviceRef) => boolean, clientId: string, remote: string): (device: DeviceRef) => boolean {
+    return (device) => {
+      const fields = { clientId, remote, device };
+      try {
+        const answer: unknown = allows(device);
+        if (typeof answer === 'boolean') return answer;
+        // A promise would count as a yes for every device.
+        this.#deps.logger.error('`allows` of the authenticate hook must return true or false at once', fields);
+      } catch (error) {
+        this.#deps.logger.error('`allows` of the authenticate hook failed', { ...fields, error });
+      }
+      return false;
+    };
+  }
+
+  #admit(port: PacketPort, connect: DeviceConnect, allows: DeviceClient['allows'], pass?: DeviceClient['pass']): void {
+    // A client that has gone must not take the id of a connected one.
+    if (port.closed) return;
+    const { counters, log } = this.#server;
+    const { level, user } = connect;
+    const clientId = connect.clientId === '' ? this.#drawClientId() : connect.clientId;
+    // The secret of a product must not keep a device from its client id.
+    const holdsId = pass?.enrol === undefined;
+    if (holdsId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
+    const terms = findTerms(connect, this.#preset.limits);
+    const client = new MqttClient({
+      connection: port,
+      clock: this.#deps.clock,
+      options: this.#options,
+      commandRules: this.#preset.commandRules,
+      counters,
+      log,
+      terms,
+      clientId,
+      user,
+      allows,
+      pass,
+      will: connect.lastMessage,
+      onEnded: this.#onEnded,
+    });
+    if (holdsId) this.#byId.set(clientId, client);
+    this.#clients.add(client);
+    counters.clients = this.#clients.size;
+    port.handOver({ silenceMs: terms.silenceMs, keepsLarge: level < 5 }, client);
+    port.send(writeWelcome(connect, terms, clientId, this.#preset));
+    // The next connection may be admitted at once too, so a long queue would overflow the stack.
+    void Promise.resolve().then(() => port.endHandshake());
+    this.#accept?.(client);
+    port.proceed();
+  }
+
+  /** Disconnects the client with this id. Returns false if that one belongs to another verified user. */
+  #takeOver(clientId: string, user: string | undefined): boolean {
+    const earlier = this.#byId.get(clientId);
+    if (earlier === undefined) return true;
+    if (this.#options.authenticate !== undefined && earlier.user !== user) return false;
+    this.counters.takenOver += 1;
+    earlier.close('taken-over');
+    return true;
+  }
+
+  readonly #onEnded = (client: MqttClient): void => {
+    if (this.#byId.get(client.clientId) === client) this.#byId.delete(client.clientId);
+    this.#clients.delete(client);
+    this.counters.clients = this.#clients.size;
+  };
+
+  #refuse(port: PacketPort, level: MqttLevel, reason: MqttReason, clientId: string): void {
+    if (port.closed) return;
+    port.endHandshake();
+    const code = reasonCodes[reason];
+    const connack = writeConnack(level, { sessionPresent: false, code, properties: noProperties });
+    refuseClient(this.#server, port, { clientId, code, reason, connack });
+  }
+
+  #drawClientId(): string {
+    const { random } = this.#deps;
+    for (;;) {
+      const drawn = `auto-${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
+      if (!this.#byId.has(drawn)) return drawn;
+    }
+  }
+}
+
+/** The hook may return the same object for the next client, with other values. */
+function copyAdmission(answer: Admission): Admission {
+  if (answer.kind === 'refused') return { kind: 'refused', reason: answer.reason };
+  return { kind: 'admitted', allows: (device) => answer.allows(device), pass: answer.pass };
+}
+
+/** A hook in JavaScript can return anything, for example nothing for an unknown user. */
+function isAdmission(answer: unknown): answer is Admission {
+  if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
+  if (answer.kind === 'admitted') return 'allows' in answer && typeof answer.allows === 'function';
+  return answer.kind === 'refused' && 'reason' in answer && refusals.has(answer.reason);
+}
+
+const refusals: ReadonlySet<unknown> = new Set(['bad-credentials', 'not-authorized', 'unavailable']);
