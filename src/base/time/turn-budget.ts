@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.js';
+import { after, type Clock } from '../clock.js';
 import { BoundedQueue } from '../collections/bounded-queue.js';
 import { endTurnWith } from './slices.js';
 
@@ -7,51 +7,104 @@ interface Waiting {
   readonly begin: () => void;
 }
 
+interface TurnBudgetOptions {
+  /** Called after each renewal, for a user that keeps its own queue. */
+  readonly onRenew?: () => void;
+  /**
+   * For background work: the budget is renewed by a timer, `pauseMs` after work had to wait, and not at the end of the turn. Long turns make that
+   * timer late. So that the work keeps up, it then gets `costPerMs` for the time it has waited, between `costPerTurn` and `costMax`.
+   */
+  readonly background?: { readonly pauseMs: number; readonly costPerMs: number; readonly costMax: number };
+}
+
+const resolved = Promise.resolve();
+
 /** Spreads many short works that arrive together over several turns of the event loop, in their order. Its users limit what waits. */
 export class TurnBudget {
   readonly #clock: Clock;
   readonly #costPerTurn: number;
+  readonly #options: TurnBudgetOptions;
   readonly #waiting = new BoundedQueue<Waiting>(Infinity);
   #waitingCost = 0;
-  #spent = 0;
+  #left: number;
+  #isPlanned = false;
 
-  constructor(clock: Clock, costPerTurn: number) {
+  constructor(clock: Clock, costPerTurn: number, options: TurnBudgetOptions = {}) {
     this.#clock = clock;
     this.#costPerTurn = costPerTurn;
+    this.#options = options;
+    this.#left = costPerTurn;
   }
 
   get waitingCost(): number {
     return this.#waitingCost;
   }
 
-  /** Returns true if work may run now, and counts its cost, which MUST be positive. Otherwise call `runLater`. */
+  /** Negative if this turn is overdrawn. The next turn does not inherit that debt. */
+  get left(): number {
+    return this.#left;
+  }
+
+  /** Returns true if work may run now, and counts its cost. Otherwise call `runLater`. */
   take(cost: number): boolean {
-    if (this.#waiting.size > 0 || this.#spent >= this.#costPerTurn) return false;
-    this.#spend(cost);
+    if (this.#waiting.size > 0 || this.#left <= 0) return false;
+    this.spend(cost);
     return true;
+  }
+
+  /** Counts work that is done already, or cannot wait. A negative cost is a refund. */
+  spend(cost: number): void {
+    this.#left -= cost;
+    if (this.#options.background === undefined) this.#planRenewal();
   }
 
   /** Runs work that `take` has refused, after all earlier work. Settles like it. */
   runLater<Result>(cost: number, work: () => Result | Promise<Result>): Promise<Result> {
-    this.#waitingCost += cost;
     // An async function begins at once, and turns an error into a rejection.
     const run = async (): Promise<Result> => work();
-    return new Promise((resolve) => void this.#waiting.push({ cost, begin: () => resolve(run()) }));
+    return new Promise((resolve) => this.#enqueue(cost, () => resolve(run())));
   }
 
-  #spend(cost: number): void {
-    if (this.#spent === 0) endTurnWith(this.#clock, this.#renew);
-    this.#spent += cost;
+  /** Resolves when work of this cost may run, in this turn or a later one. */
+  awaitTurn(cost: number): Promise<void> {
+    return this.take(cost) ? resolved : new Promise((resolve) => this.#enqueue(cost, resolve));
   }
 
-  readonly #renew = (): void => {
-    this.#spent = 0;
-    while (this.#spent < this.#costPerTurn) {
+  #enqueue(cost: number, begin: () => void): void {
+    this.#waitingCost += cost;
+    this.#waiting.push({ cost, begin });
+    this.#planRenewal();
+  }
+
+  #planRenewal(): void {
+    if (this.#isPlanned) return;
+    this.#isPlanned = true;
+    const { background } = this.#options;
+    if (background === undefined) endTurnWith(this.#clock, this.#onTurnEnd);
+    else this.#renewAfterPause(background);
+  }
+
+  #renewAfterPause({ pauseMs, costPerMs, costMax }: NonNullable<TurnBudgetOptions['background']>): void {
+    const since = this.#clock.now();
+    this.#clock.setTimer(after(since, pauseMs), () => {
+      const earned = (this.#clock.now() - since) * costPerMs;
+      this.#renew(Math.min(Math.max(earned, this.#costPerTurn), costMax));
+    });
+  }
+
+  readonly #onTurnEnd = (): void => this.#renew(this.#costPerTurn);
+
+  #renew(left: number): void {
+    this.#isPlanned = false;
+    this.#left = left;
+    while (this.#left > 0) {
       const next = this.#waiting.shift();
-      if (next === undefined) return;
+      if (next === undefined) break;
       this.#waitingCost -= next.cost;
-      this.#spend(next.cost);
+      this.spend(next.cost);
       next.begin();
     }
-  };
+    if (this.#waiting.size > 0) this.#planRenewal();
+    this.#options.onRenew?.();
+  }
 }
