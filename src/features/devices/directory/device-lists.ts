@@ -8,7 +8,7 @@ import { toName } from './device-name.js';
 import type { OwnerCalls, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { Holders } from './holders.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 
 /** The ways to all records. */
 export interface ListSources {

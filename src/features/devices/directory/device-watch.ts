@@ -7,7 +7,7 @@ import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './dev
 import { findStateName } from './device-name.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 import { forgetS } from './record-sweeper.js';
 import { Rounds } from './rounds.js';
 

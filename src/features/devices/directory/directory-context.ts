@@ -7,7 +7,7 @@ import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
-import type { WorkThrottle } from './work-throttle.js';
+import type { WorkThrottle } from './directory-budget.js';
 import type { Uptime } from '../api/uptime.js';
 
 /** What all parts of the directory on one node share. */

@@ -18,7 +18,7 @@ import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept/kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
-import { bytesPerDevice, forEachAtOnce } from './work-throttle.js';
+import { bytesPerDevice, forEachAtOnce } from './directory-budget.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';

@@ -14,7 +14,7 @@ import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { UpdateOutbox } from './update-outbox.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 

@@ -5,7 +5,7 @@ import { type StateEvent, toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import { type DeviceRecord, type DirectoryWire, readHead, type RecordHead } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
-import { bytesPerDevice } from './work-throttle.js';
+import { bytesPerDevice } from './directory-budget.js';
 import { SortedNames } from './lists/sorted-names.js';
 import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
 import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';

@@ -5,7 +5,7 @@ import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';
 import { changeEntry } from './device-entry.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.js';
 
 /** Records in one write. An entry has up to 16 KiB. */

@@ -7,7 +7,7 @@ import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 import { openEntry, secretNamesOf } from './sealed-secrets.js';
 
 /** A record that has one of the keys of a question. */

@@ -5,7 +5,7 @@ import { addLine } from './activity.js';
 import { hashHolder, readHead, type RecordHead } from './device-record.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { devicesPerTurn, forEachAtOnce } from './work-throttle.js';
+import { devicesPerTurn, forEachAtOnce } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 
 /** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */

@@ -1,6 +1,6 @@
 import type { Owners } from './directory-calls.js';
 import type { Removal } from './holders.js';
-import { forEachAtOnce } from './work-throttle.js';
+import { forEachAtOnce } from './directory-budget.js';
 
 /** Those of the devices whose record is the empty one that a removal leaves. A device that the directory never had has no record. */
 export async function findRemovedRecords(owners: Owners, names: readonly string[]): Promise<readonly Removal[]> {

@@ -29,7 +29,7 @@ import { DelayedNames } from './delayed-names.js';
 import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { OutboxCapacity, type Weighed } from './outbox-capacity.js';
-import { devicesPerTurn } from './work-throttle.js';
+import { devicesPerTurn } from './directory-budget.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */

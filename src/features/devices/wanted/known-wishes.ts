@@ -9,7 +9,7 @@ import { fitsLimits, sizeOfValue } from '../directory/activity.js';
 import { nameToRef } from '../directory/device-name.js';
 import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';
-import { bytesPerDevice, type WorkThrottle } from '../directory/work-throttle.js';
+import { bytesPerDevice, type WorkThrottle } from '../directory/directory-budget.js';
 import type { Goal } from './machine/device-sync.js';
 import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';

@@ -7,7 +7,7 @@ import { type DirectoryContext, reportRetry } from '../directory/directory-conte
 import type { DirectoryOwner } from '../directory/directory-owner.js';
 import type { Holders } from '../directory/holders.js';
 import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
-import { devicesPerTurn } from '../directory/work-throttle.js';
+import { devicesPerTurn } from '../directory/directory-budget.js';
 import type { KnownWishes } from './known-wishes.js';
 import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
 import { DueNames } from './machine/due-names.js';

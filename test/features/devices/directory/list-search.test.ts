@@ -6,7 +6,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { WorkThrottle } from '../../../../src/features/devices/directory/work-throttle.js';
+import { WorkThrottle } from '../../../../src/features/devices/directory/directory-budget.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { WantedRecords } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';

@@ -5,7 +5,7 @@ import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate, Owners } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { devicesPerTurn } from '../work-throttle.js';
+import { devicesPerTurn } from '../directory-budget.js';
 import { type EncodedUpdates, HeldUpdates } from './held-updates.js';
 import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';

@@ -1,7 +1,7 @@
 import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
 import type { ValuePlace } from '../../../../state/placement/api.js';
 import type { OwnedRecords } from '../owned-records.js';
-import type { WorkThrottle } from '../work-throttle.js';
+import type { WorkThrottle } from '../directory-budget.js';
 import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
 import { findPlaceAfter } from './sorted-names.js';

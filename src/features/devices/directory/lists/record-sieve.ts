@@ -5,7 +5,7 @@ import type { ValuePlace } from '../../../../state/placement/api.js';
 import { isOfTenant, type ScopedQuery } from '../device-info.js';
 import { refToName } from '../device-name.js';
 import { readState } from '../device-record.js';
-import { devicesPerTurn } from '../work-throttle.js';
+import { devicesPerTurn } from '../directory-budget.js';
 
 /** Names that cost as much as the work on one device. */
 const namesPerDevice = 384;

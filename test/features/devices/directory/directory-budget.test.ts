@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { after } from '../../../../src/base/clock.js';
-import { WorkThrottle } from '../../../../src/features/devices/directory/work-throttle.js';
+import { WorkThrottle } from '../../../../src/features/devices/directory/directory-budget.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('the throttle of the directory', () => {
