@@ -9,7 +9,7 @@ import { DirectoryWire } from './directory/device-record.js';
 import { holderContract, Holders } from './directory/holders.js';
 import { EndedLogins } from './directory/ended-logins.js';
 import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.js';
-import { WorkThrottle } from './directory/directory-budget.js';
+import { createDirectoryBudget } from './directory/directory-budget.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { copiesOf } from '../../host/copies.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
@@ -57,7 +57,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     members,
     self: node,
     products: productsOf(node),
-    throttle: new WorkThrottle(clock),
+    throttle: createDirectoryBudget(clock),
     uptime: uptimeOf(node),
     notes: historyNotesOf(node),
     hold: messageHoldOf(node),

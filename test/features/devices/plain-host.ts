@@ -8,7 +8,7 @@ import type { Clock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { SeededRandom } from '../../../src/base/random.js';
 import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.js';
-import { WorkThrottle } from '../../../src/features/devices/directory/directory-budget.js';
+import { createDirectoryBudget } from '../../../src/features/devices/directory/directory-budget.js';
 import type { BusApi } from '../../../src/cluster/bus/api.js';
 
 /** The real host of a node's gateways, in a cluster whose directory never answers. */
@@ -19,7 +19,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       ...node,
       products: { find: () => undefined, changes: 0 },
       random: new SeededRandom(1),
-      throttle: new WorkThrottle(clock),
+      throttle: createDirectoryBudget(clock),
       count: () => undefined,
       dataKeys: new DataKeys(
         {

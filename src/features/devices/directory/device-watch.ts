@@ -153,7 +153,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       });
       if (page.states === undefined) return;
       digest ??= page.digest;
-      await this.#context.throttle.take(page.states.length / 8);
+      await this.#context.throttle.awaitTurn(page.states.length / 8);
       for (const event of page.states) {
         const watched = this.#slots.get(slot)?.get(event.device);
         if (this.#isMistaken(event, watched)) continue;

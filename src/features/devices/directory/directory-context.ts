@@ -2,12 +2,12 @@ import type { Clock } from '../../../base/clock.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
+import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
-import type { WorkThrottle } from './directory-budget.js';
 import type { Uptime } from '../api/uptime.js';
 
 /** What all parts of the directory on one node share. */
@@ -17,7 +17,7 @@ export interface DirectoryContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly products: Pick<Products, 'find' | 'changes'>;
-  readonly throttle: WorkThrottle;
+  readonly throttle: TurnBudget;
   readonly uptime: Uptime;
   readonly notes: HistoryNotes;
   readonly hold: Pick<MessageHold, 'isUpdating'>;

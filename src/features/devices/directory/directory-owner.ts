@@ -79,7 +79,7 @@ export class DirectoryOwner implements Owners {
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {
       // The command is checked and encoded twice.
-      await this.#context.throttle.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
+      await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#kept.keep(key, command);
     },
     cancel: ({ key }, id) => this.#kept.cancel(key, id),
@@ -169,7 +169,7 @@ export class DirectoryOwner implements Owners {
 
   async #handle(call: OwnedCall): Promise<CallResult> {
     const { wire } = this.#deps;
-    await this.#context.throttle.take(0.5 + call.body.length / bytesPerDevice + this.#records.weigh(call.key));
+    await this.#context.throttle.awaitTurn(0.5 + call.body.length / bytesPerDevice + this.#records.weigh(call.key));
     return {
       answer: wire.encode(
         await this.#dispatch(call, wire.decode<[keyof OwnerCalls, OwnerCalls[keyof OwnerCalls][0]]>(call.body)),
@@ -258,7 +258,7 @@ export class DirectoryOwner implements Owners {
     const evictions: Eviction[] = [];
     const parts = splitUpdates(updates, (name) => this.#records.weigh(name));
     await forEachAtOnce(parts, parts.length, async (part) => {
-      await this.#context.throttle.take(part.updates.length + part.weight);
+      await this.#context.throttle.awaitTurn(part.updates.length + part.weight);
       await this.#writeUpdates(part.updates, evictions);
     });
     return evictions;

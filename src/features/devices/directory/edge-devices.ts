@@ -55,7 +55,7 @@ export class EdgeDevices {
 
   /** Takes a state or latest values from the edge, which is not trusted. Reports may have been missed, so the first state of a device gives a request. */
   async take(item: unknown): Promise<ValuesRequest | undefined> {
-    await this.#context.throttle.take(1);
+    await this.#context.throttle.awaitTurn(1);
     const own = findName(readField(item, 'device'));
     if (own === undefined) {
       this.#takeValues(item);
@@ -116,7 +116,7 @@ export class EdgeDevices {
   }
 
   async #retry(): Promise<void> {
-    while (this.#admitNext()) await this.#context.throttle.take(1);
+    while (this.#admitNext()) await this.#context.throttle.awaitTurn(1);
     this.#cancelRetry = undefined;
     if (this.#waiting.size > 0) this.#planRetry();
   }
@@ -138,7 +138,7 @@ export class EdgeDevices {
     this.#cancelRetry?.();
     this.#reports.stop();
     for (const [name, attached] of this.#devices) {
-      await this.#context.throttle.take(1);
+      await this.#context.throttle.awaitTurn(1);
       if (attached !== undefined) attached.close('edge-lost');
       else if (!isReplaced()) this.#release(name, 'unknown', 'edge-lost');
     }

@@ -335,7 +335,10 @@ export class HeldDevices {
       else if (held.onlineForMs === undefined) this.#change(held, 'silent');
       else this.#drop(held, 'silent');
     };
-    held.cancelTimer = clock.setTimer(after(heardAt, quietMs + delayMs), () => void throttle.take(0.5).then(check));
+    held.cancelTimer = clock.setTimer(
+      after(heardAt, quietMs + delayMs),
+      () => void throttle.awaitTurn(0.5).then(check),
+    );
   }
 
   /** The device stays connected, so `online` and `offline` say nothing. */
@@ -418,7 +421,7 @@ export class HeldDevices {
   /** Records can be lost, or changed by an owner that missed this node. A digest finds that with one small call for each slot. */
   async #compare(slot: number, devices: ReadonlyMap<string, HeldDevice>): Promise<void> {
     const { throttle, self, count } = this.#context;
-    await throttle.take(1 + devices.size / 50);
+    await throttle.awaitTurn(1 + devices.size / 50);
     const asked = new Map(Array.from(devices, ([name, { version }]) => [name, hashVersion(name, version)]));
     const unsent = new Set([...asked.keys()].filter((name) => this.outbox.hasClaim(name)));
     const digest = [...asked.values()].reduce((sum, hash) => sum + hash, 0);
@@ -427,7 +430,7 @@ export class HeldDevices {
     const stored = new Map(answer);
     for (const name of new Set([...asked.keys(), ...stored.keys()])) {
       if (asked.get(name) === stored.get(name) || unsent.has(name)) continue;
-      await throttle.take(1);
+      await throttle.awaitTurn(1);
       const held = devices.get(name);
       if (this.outbox.hasClaim(name) || asked.get(name) !== (held && hashVersion(name, held.version))) continue;
       count('repaired');

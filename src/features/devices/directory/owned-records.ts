@@ -104,7 +104,7 @@ export class OwnedRecords {
       visited += 1;
       return visited % headsPerDevice === 0;
     };
-    for (const _ of this.role.records(slot, needsPause)) await this.#context.throttle.take(1);
+    for (const _ of this.role.records(slot, needsPause)) await this.#context.throttle.awaitTurn(1);
   }
 
   /** Changes records of one slot at once. When that is confirmed, it tells the watchers and resolves. */
@@ -121,7 +121,7 @@ export class OwnedRecords {
     const writing = this.role.writeSlot(slot, changes);
     this.#count(slot, updates, 1);
     await writing;
-    await context.throttle.take(updates.length / 2);
+    await context.throttle.awaitTurn(updates.length / 2);
     for (const { name, before, after } of revised) {
       if (!isChanged(before, after) && !hasOtherWanted(before, after)) continue;
       context.count('changed');

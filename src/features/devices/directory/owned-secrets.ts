@@ -77,7 +77,7 @@ export class OwnedSecrets implements SecretHolder {
       const names = await this.#findOld(slot, key);
       while (names.length > 0) {
         const some = names.splice(-recordsPerWrite);
-        await this.#context.throttle.take(some.length);
+        await this.#context.throttle.awaitTurn(some.length);
         const changes = some.flatMap((name) => this.#toChange(name, key, faults));
         if (changes.length === 0) continue;
         hasWritten = true;
@@ -94,7 +94,7 @@ export class OwnedSecrets implements SecretHolder {
 
   async #findOld(slot: number, key: string): Promise<string[]> {
     const names: string[] = [];
-    await this.#context.throttle.take(0.5);
+    await this.#context.throttle.awaitTurn(0.5);
     await this.#records.walk(slot, (name, { hasEntry }) => {
       if (hasEntry && !isSealedWith(key, this.#records.read(name).entry)) names.push(name);
     });

@@ -111,7 +111,7 @@ export class RecordIndex {
     for (const [name, bytes] of this.#records.role.records(slot)) {
       this.#add(name, this.#records.wire.readRecord(bytes));
       const weight = this.#records.weigh(name) + (visited % 8 === 0 ? 2 : 0);
-      if (weight > 0) await this.#context.throttle.take(weight);
+      if (weight > 0) await this.#context.throttle.awaitTurn(weight);
       visited += 1;
     }
   }

@@ -71,7 +71,7 @@ export class RecordSweeper {
 
   async #sweep(slot: number): Promise<void> {
     const { clock, throttle } = this.#context;
-    await throttle.take(0.5);
+    await throttle.awaitTurn(0.5);
     this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
@@ -87,10 +87,10 @@ export class RecordSweeper {
     while (lost.length > 0) {
       const names = lost.splice(-devicesPerTurn / 4);
       // Each of them is a record and an event.
-      await throttle.take(1.5 * names.length);
+      await throttle.awaitTurn(1.5 * names.length);
       await this.#records.write(names.flatMap((name) => this.#lose(name)));
     }
-    for (const name of old) await throttle.take(1).then(() => this.#forget(name, oldS));
+    for (const name of old) await throttle.awaitTurn(1).then(() => this.#forget(name, oldS));
   }
 
   #lose(name: string): readonly RecordUpdate[] {

@@ -1,4 +1,5 @@
 import { findTenant } from '../../../base/tenant-names.js';
+import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
@@ -7,7 +8,6 @@ import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
-import type { WorkThrottle } from './directory-budget.js';
 import type { RecentRefusals } from './recent-refusals.js';
 import { NameSearch } from './lists/name-search.js';
 import { RecordSieve } from './lists/record-sieve.js';
@@ -22,12 +22,12 @@ const foundMax = 4096;
 /** Answers questions about all devices of one slot that this node owns, or of all these slots. */
 export class SlotQueries {
   readonly #records: OwnedRecords;
-  readonly #throttle: WorkThrottle;
+  readonly #throttle: TurnBudget;
   readonly #wanted: WantedGate;
   readonly #refusals: RecentRefusals;
   #scanned = 0;
 
-  constructor(records: OwnedRecords, throttle: WorkThrottle, wanted: WantedGate, refusals: RecentRefusals) {
+  constructor(records: OwnedRecords, throttle: TurnBudget, wanted: WantedGate, refusals: RecentRefusals) {
     this.#refusals = refusals;
     this.#wanted = wanted;
     this.#records = records;
@@ -96,7 +96,7 @@ export class SlotQueries {
     for (let start = after, count = limit; ; count = Math.min(4 * count, foundMax)) {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
-        await this.#throttle.take(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
+        await this.#throttle.awaitTurn(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
         const info = role.owns(name) ? this.#findInfo(query, name) : search.leaveOut(role.slotOf(name));
         if (info !== undefined && items.push(info) === limit) return { slots: search.slots, items, next: name };
       }
@@ -144,10 +144,10 @@ export class SlotQueries {
     const { state: _state, ...filter } = query;
     const asked = new Set(slots);
     const names = this.#refusals.listNames();
-    await this.#throttle.take(names.length / namesPerStep);
+    await this.#throttle.awaitTurn(names.length / namesPerStep);
     const infos: DeviceInfo[] = [];
     for (const name of names.filter((one) => one > after && asked.has(this.#records.role.slotOf(one))).toSorted()) {
-      await this.#throttle.take(0.5 + this.#records.weigh(name));
+      await this.#throttle.awaitTurn(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
       if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) {
@@ -189,7 +189,7 @@ export class SlotQueries {
   async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
-      if (visited % namesPerStep === 0) await this.#throttle.take(2);
+      if (visited % namesPerStep === 0) await this.#throttle.awaitTurn(2);
       visited += 1;
       this.#scanned += 1;
       visit(name, bytes);
@@ -213,14 +213,14 @@ export class SlotQueries {
       return sieve.isTired;
     };
     // The questions for many small slots arrive together.
-    await this.#throttle.take(0.25 + sieve.takeWork());
-    for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.take(sieve.takeWork());
-    await this.#throttle.take(sieve.takeWork() + names.length / namesPerStep);
+    await this.#throttle.awaitTurn(0.25 + sieve.takeWork());
+    for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.awaitTurn(sieve.takeWork());
+    await this.#throttle.awaitTurn(sieve.takeWork() + names.length / namesPerStep);
     for (const [index, name] of names.toSorted().entries()) {
-      if (index % 8 === 4) await this.#throttle.take(4);
+      if (index % 8 === 4) await this.#throttle.awaitTurn(4);
       const weight = this.#records.weigh(name);
       // The goal of the device before may have used up the turn.
-      if (weight > 0 || this.#records.reviewer !== undefined) await this.#throttle.take(weight);
+      if (weight > 0 || this.#records.reviewer !== undefined) await this.#throttle.awaitTurn(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = this.#findState(query, name, record);

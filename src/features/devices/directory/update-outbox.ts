@@ -244,7 +244,7 @@ export class UpdateOutbox {
   async listUnstored(): Promise<readonly DirectoryUpdate[]> {
     const updates: DirectoryUpdate[] = [];
     for (const name of this.#unsent.keys()) {
-      await this.#context.throttle.take(0.1);
+      await this.#context.throttle.awaitTurn(0.1);
       const found = this.findUnstored(name);
       if (found !== undefined) updates.push({ ...found, claim: this.#unsent.get(name)?.earlier });
     }
@@ -333,8 +333,8 @@ export class UpdateOutbox {
     const { throttle, clock } = this.#context;
     this.#due.set(slot, names);
     while (names.size > 0 && !this.#isStopped) {
-      await throttle.take(1);
-      await throttle.take(Math.min(names.size, devicesPerTurn) / 2);
+      await throttle.awaitTurn(1);
+      await throttle.awaitTurn(Math.min(names.size, devicesPerTurn) / 2);
       const updates = this.#take(slot, names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', updates);

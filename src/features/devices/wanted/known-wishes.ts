@@ -3,13 +3,14 @@ import { sameBytes } from '../../../base/bytes.js';
 import { hashText } from '../../../base/hash.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { hasFields } from '../../../base/value-paths.js';
+import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import type { Product } from '../api/product.js';
 import { fitsLimits, sizeOfValue } from '../directory/activity.js';
 import { nameToRef } from '../directory/device-name.js';
 import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';
-import { bytesPerDevice, type WorkThrottle } from '../directory/directory-budget.js';
+import { bytesPerDevice } from '../directory/directory-budget.js';
 import type { Goal } from './machine/device-sync.js';
 import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';
@@ -27,7 +28,7 @@ const cachedMax = 256;
 /** This node's copy of the wishes for products and labels, and what follows from them for a device. They stay encoded, which takes far less memory. */
 export class KnownWishes {
   readonly #products: DirectoryContext['products'];
-  readonly #throttle: WorkThrottle;
+  readonly #throttle: TurnBudget;
   readonly #wire: DirectoryWire;
   /** With the removed ones. */
   #rows: ReadonlyMap<string, Uint8Array> = new Map();

@@ -225,7 +225,7 @@ export class WantedRecords implements RecordReviewer {
       taken.push(name);
       weight += 1 + 2 * records.weigh(name);
     }
-    await this.#context.throttle.take(weight);
+    await this.#context.throttle.awaitTurn(weight);
     const updates = taken.flatMap((name) => {
       const before = records.read(name);
       const after = this.revise(name, before);

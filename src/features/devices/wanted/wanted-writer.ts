@@ -41,7 +41,7 @@ export class WantedWriter {
   async attempt(name: string): Promise<void> {
     const { clock, random, throttle, count } = this.#context;
     const { records } = this.#owner;
-    await throttle.take(2 + records.weigh(name));
+    await throttle.awaitTurn(2 + records.weigh(name));
     await this.#fetchValues(name);
     const before = records.read(name);
     const { sync, write, goal } = this.#review(name, before);
@@ -54,7 +54,7 @@ export class WantedWriter {
     await records.write([{ name, before, after: { ...before, sync: begun } }]);
     count('wanted-written');
     const outcome = await this.#sendAll(name, claim, write.values);
-    await throttle.take(1 + records.weigh(name));
+    await throttle.awaitTurn(1 + records.weigh(name));
     const present = records.read(name);
     const end = toEnd(
       name,
@@ -76,7 +76,7 @@ export class WantedWriter {
       .activity(claim.node, name)
       .catch((error: unknown) => reportRetry(this.#context, error));
     if (unsent === undefined || unsent.values.length === 0) return;
-    await this.#context.throttle.take(1 + records.weigh(name));
+    await this.#context.throttle.awaitTurn(1 + records.weigh(name));
     // With another connection, the name may belong to another device by now.
     const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
     if (records.read(name).claim?.session === claim.session) await this.#owner.tell([update]);
@@ -89,7 +89,7 @@ export class WantedWriter {
     if (!isInvalid(whole) || Object.keys(values).length === 1) return whole;
     let result: DeviceCommandOutcome | undefined;
     for (const [property, value] of Object.entries(values)) {
-      await this.#context.throttle.take(1);
+      await this.#context.throttle.awaitTurn(1);
       const outcome = await this.#send(name, claim, { [property]: value });
       if (outcome.status === 'failed' && !isInvalid(outcome)) return outcome;
       if (result?.status !== 'failed') result = outcome;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { after } from '../../../../src/base/clock.js';
-import { WorkThrottle } from '../../../../src/features/devices/directory/directory-budget.js';
+import { createDirectoryBudget } from '../../../../src/features/devices/directory/directory-budget.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('the throttle of the directory', () => {
@@ -14,10 +14,10 @@ describe('the throttle of the directory', () => {
       const clock = new Simulator({ seed: 1 });
       const setTimer = clock.setTimer.bind(clock);
       clock.setTimer = (_, run) => setTimer(after(clock.now(), turnMs), run);
-      const throttle = new WorkThrottle(clock);
+      const throttle = createDirectoryBudget(clock);
       throttle.spend(32);
       let count = 0;
-      for (let device = 0; device < 1000; device += 1) void throttle.take(1).then(() => (count += 1));
+      for (let device = 0; device < 1000; device += 1) void throttle.awaitTurn(1).then(() => (count += 1));
       clock.run(1.5 * turnMs);
       await nextTurn();
       assert.equal(count, expected);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { pickRandom, type Random, SeededRandom } from '../../../../src/base/random.js';
+import { TurnBudget } from '../../../../src/base/time/turn-budget.js';
 import type { DeviceInfo, Devices } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { WorkThrottle } from '../../../../src/features/devices/directory/directory-budget.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { WantedRecords } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
@@ -120,7 +120,7 @@ describe('the search of a node for a page of devices', function search() {
     await cluster.settle(Promise.all(names.map((name) => devices.put(name))));
     const { queries } = await loadDevices(cluster.node('n3'));
     const before = await cluster.settle(queries.listOwned({ query: {}, after: '', limit: 1000 }));
-    mock.method(WorkThrottle.prototype, 'take').mock.mockImplementationOnce(() => cluster.stop('n3'));
+    mock.method(TurnBudget.prototype, 'awaitTurn').mock.mockImplementationOnce(() => cluster.stop('n3'));
     const after = await cluster.settle(queries.listOwned({ query: {}, after: '', limit: 1000 }));
     assert.ok(before.items.length > 0);
     assert.deepEqual(after.items, []);

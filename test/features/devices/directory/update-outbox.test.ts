@@ -14,7 +14,7 @@ describe('heavy latest values that wait for their records', () => {
       return [];
     };
     const outbox = new UpdateOutbox(
-      { clock, throttle: { take: async () => undefined } } as unknown as DirectoryContext,
+      { clock, throttle: { awaitTurn: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: () => 0, call } as unknown as Owners,
       {
         evict: () => undefined,
@@ -50,7 +50,7 @@ describe('the latest values of many devices without a backup', () => {
       return [];
     };
     const outbox = new UpdateOutbox(
-      { clock, throttle: { take: async () => undefined } } as unknown as DirectoryContext,
+      { clock, throttle: { awaitTurn: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: (name: string) => Number(name) % 100, call } as unknown as Owners,
       { evict: () => undefined, onOvertaken: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },
     );

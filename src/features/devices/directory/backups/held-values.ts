@@ -193,7 +193,7 @@ export class HeldValues {
     for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
       const [slot, names] = next;
       const part = names.slice(0, devicesPerTurn);
-      await throttle.take(part.length);
+      await throttle.awaitTurn(part.length);
       try {
         // A node that still runs may have stored or removed some of them meanwhile.
         const updates = part.flatMap((name) => waiting.get(name) ?? []);

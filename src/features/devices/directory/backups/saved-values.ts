@@ -49,7 +49,7 @@ export class SavedValues {
     const { throttle, clock, count, logger } = this.#context;
     const cut: string[] = [];
     for (const { name, claim, activity = noActivity, since, savedMs } of updates) {
-      await throttle.take(0.1);
+      await throttle.awaitTurn(0.1);
       await this.#store.ready();
       const next = { claim, activity, since, savedMs: savedMs ?? clock.wallMs() };
       const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);

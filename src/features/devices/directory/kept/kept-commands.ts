@@ -92,7 +92,7 @@ export class KeptCommands {
     delivery.isRunning = true;
     let delayMs: number | undefined = 0;
     while (delayMs === 0 || delivery.isDue) {
-      await throttle.take(1 + this.#records.weigh(name));
+      await throttle.awaitTurn(1 + this.#records.weigh(name));
       delivery.isDue = false;
       delayMs = await this.#step(name, delivery).catch((error: unknown) => {
         reportRetry(this.#context, error);
@@ -121,7 +121,7 @@ export class KeptCommands {
     const outcome = await this.#sender.send(name, claim, this.#unpack(first));
     // Many devices can answer or fail in one turn.
     const weight = this.#records.weigh(name);
-    if (weight > 0) await this.#context.throttle.take(weight);
+    if (weight > 0) await this.#context.throttle.awaitTurn(weight);
     if (!canWait(outcome)) return this.#end(name, first, outcome);
     // A device often reports before it subscribes to its commands.
     await this.#mark(name, first, { isSending: false });

@@ -1,7 +1,7 @@
 import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
+import type { TurnBudget } from '../../../../base/time/turn-budget.js';
 import type { ValuePlace } from '../../../../state/placement/api.js';
 import type { OwnedRecords } from '../owned-records.js';
-import type { WorkThrottle } from '../directory-budget.js';
 import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
 import { findPlaceAfter } from './sorted-names.js';
@@ -16,12 +16,12 @@ const lookUpCost = 4;
 /** Finds the first names of this node that pass a sieve, with one look at each slot. */
 export class NameSearch {
   readonly #records: OwnedRecords;
-  readonly #throttle: WorkThrottle;
+  readonly #throttle: TurnBudget;
   readonly #sieve: RecordSieve;
   /** The token of each slot at the start. It differs if the slot was away since. */
   readonly #tokens: Map<number, number>;
 
-  constructor(records: OwnedRecords, throttle: WorkThrottle, sieve: RecordSieve, slots: readonly number[]) {
+  constructor(records: OwnedRecords, throttle: TurnBudget, sieve: RecordSieve, slots: readonly number[]) {
     this.#records = records;
     this.#throttle = throttle;
     this.#sieve = sieve;
@@ -44,7 +44,7 @@ export class NameSearch {
     const first = new FirstNames(after, sieve.prefix, count);
     let sortsLeft = Math.ceil(this.#tokens.size / sortingSearches);
     for (const slot of this.#tokens.keys()) {
-      if (sieve.isTired) await this.#throttle.take(sieve.takeWork());
+      if (sieve.isTired) await this.#throttle.awaitTurn(sieve.takeWork());
       if (!this.#keeps(slot)) continue;
       const near = this.#findNear(slot, first);
       if (near === undefined) await this.#walk(slot, first);
@@ -104,7 +104,7 @@ export class NameSearch {
 
   /** Resolves with false if the slot has moved meanwhile. */
   async #pause(slot: number): Promise<boolean> {
-    await this.#throttle.take(this.#sieve.takeWork());
+    await this.#throttle.awaitTurn(this.#sieve.takeWork());
     return this.#keeps(slot);
   }
 
