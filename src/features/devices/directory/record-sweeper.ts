@@ -12,8 +12,20 @@ import { Rounds } from './rounds.js';
 const arrivalMs = 400;
 /** When two halves meet, records can arrive before the updates which say that their nodes are alive. */
 const meetingMs = 2000;
+/** Slots are swept side by side, because each waits for its writes. */
+const slotsAtOnce = 32;
 /** A device without an entry is forgotten when it was offline for this time. */
 export const forgetS: number = forgetMs / 1000;
+
+/** Costs in the budget of the directory, where a usual device is 1. No measurement is recorded for these two; they date from commit d7c3d2329. */
+const slotCost = 0.5;
+const forgetCost = 1;
+/**
+ * A lost device is a record and an event. With a cost of 1 and writes twice as large, learning of a failure and reporting the first devices took
+ * about 10 ms (commit 5493a3744).
+ */
+const lostDeviceCost = 1.5;
+const lostPerWrite = devicesPerTurn / 4;
 
 /** What the sweeper finds. */
 export interface SweepHandlers {
@@ -66,12 +78,12 @@ export class RecordSweeper {
   }
 
   #sweepAll(): Promise<void> {
-    return forEachAtOnce([...this.#records.role.owned()], 32, (slot) => this.#sweep(slot));
+    return forEachAtOnce([...this.#records.role.owned()], slotsAtOnce, (slot) => this.#sweep(slot));
   }
 
   async #sweep(slot: number): Promise<void> {
     const { clock, throttle } = this.#context;
-    await throttle.awaitTurn(0.5);
+    await throttle.awaitTurn(slotCost);
     this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
@@ -85,12 +97,11 @@ export class RecordSweeper {
       return this.restart();
     }
     while (lost.length > 0) {
-      const names = lost.splice(-devicesPerTurn / 4);
-      // Each of them is a record and an event.
-      await throttle.awaitTurn(1.5 * names.length);
+      const names = lost.splice(-lostPerWrite);
+      await throttle.awaitTurn(lostDeviceCost * names.length);
       await this.#records.write(names.flatMap((name) => this.#lose(name)));
     }
-    for (const name of old) await throttle.awaitTurn(1).then(() => this.#forget(name, oldS));
+    for (const name of old) await throttle.awaitTurn(forgetCost).then(() => this.#forget(name, oldS));
   }
 
   #lose(name: string): readonly RecordUpdate[] {

@@ -15,6 +15,12 @@ import { optionsOf, type Values } from './machine/wish.js';
 export type Reviewed = Review & { readonly goal: Goal | undefined };
 
 const answerMs = 10_000;
+/**
+ * In the budget of the directory, updating a record and sending a command each count as one usual device. No measurement is recorded for them; they
+ * date from commit a0120e27f.
+ */
+const recordCost = 1;
+const commandCost = 1;
 
 /** Makes one attempt to bring a device to its goal, from the owner of its record. */
 export class WantedWriter {
@@ -41,7 +47,7 @@ export class WantedWriter {
   async attempt(name: string): Promise<void> {
     const { clock, random, throttle, count } = this.#context;
     const { records } = this.#owner;
-    await throttle.awaitTurn(2 + records.weigh(name));
+    await throttle.awaitTurn(recordCost + commandCost + records.weigh(name));
     await this.#fetchValues(name);
     const before = records.read(name);
     const { sync, write, goal } = this.#review(name, before);
@@ -54,7 +60,7 @@ export class WantedWriter {
     await records.write([{ name, before, after: { ...before, sync: begun } }]);
     count('wanted-written');
     const outcome = await this.#sendAll(name, claim, write.values);
-    await throttle.awaitTurn(1 + records.weigh(name));
+    await throttle.awaitTurn(recordCost + records.weigh(name));
     const present = records.read(name);
     const end = toEnd(
       name,
@@ -76,7 +82,7 @@ export class WantedWriter {
       .activity(claim.node, name)
       .catch((error: unknown) => reportRetry(this.#context, error));
     if (unsent === undefined || unsent.values.length === 0) return;
-    await this.#context.throttle.awaitTurn(1 + records.weigh(name));
+    await this.#context.throttle.awaitTurn(recordCost + records.weigh(name));
     // With another connection, the name may belong to another device by now.
     const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
     if (records.read(name).claim?.session === claim.session) await this.#owner.tell([update]);
@@ -89,7 +95,7 @@ export class WantedWriter {
     if (!isInvalid(whole) || Object.keys(values).length === 1) return whole;
     let result: DeviceCommandOutcome | undefined;
     for (const [property, value] of Object.entries(values)) {
-      await this.#context.throttle.awaitTurn(1);
+      await this.#context.throttle.awaitTurn(commandCost);
       const outcome = await this.#send(name, claim, { [property]: value });
       if (outcome.status === 'failed' && !isInvalid(outcome)) return outcome;
       if (result?.status !== 'failed') result = outcome;
