@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
-import { endTurnWith, type Sliced, SliceQueue } from '../../base/time/slices.js';
+import { type Sliced, SliceQueue } from '../../base/time/slices.js';
+import { TurnBudget } from '../../base/time/turn-budget.js';
 
 /** The part of Node.js below a socket. `reading` says whether the socket wants bytes, and this file never changes it. */
 interface ReadHandle {
@@ -20,15 +21,14 @@ const startsPerTurn = waitingReadsPerTurn / 2;
  * Node.js alone reads all of them in one turn of the event loop, also those that are paused.
  */
 export class CrowdedReads {
-  readonly #clock: Clock;
+  readonly #waitingReads: TurnBudget;
   readonly #slices: SliceQueue;
   readonly #started = new Set<Stream>();
   /** In the order in which they start again. */
   readonly #stopped = new Set<Stream>();
-  #waitingReads = 0;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#waitingReads = new TurnBudget(clock, waitingReadsPerTurn);
     this.#slices = new SliceQueue(clock);
   }
 
@@ -45,9 +45,8 @@ export class CrowdedReads {
 
   /** A connection has read bytes for which this turn has no time. */
   onWaiting(): void {
-    if (this.#waitingReads === 0) endTurnWith(this.#clock, this.#renew);
-    this.#waitingReads += 1;
-    if (this.#waitingReads !== waitingReadsPerTurn || this.#started.size === 0) return;
+    this.#waitingReads.spend(1);
+    if (this.#waitingReads.left !== 0 || this.#started.size === 0) return;
     if (this.#stopped.size === 0) this.#slices.add(this.#startAll());
     for (const stream of this.#started) {
       const { _handle: handle } = stream;
@@ -67,10 +66,6 @@ export class CrowdedReads {
       if (count % startsPerTurn === 0 && this.#stopped.size > 0) yield;
     }
   }
-
-  readonly #renew = (): void => {
-    this.#waitingReads = 0;
-  };
 }
 
 /** It fails only for a connection that reads already, or has ended. */

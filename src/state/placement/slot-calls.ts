@@ -1,7 +1,7 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { isThenable } from '../../base/thenable.js';
-import { endTurnWith } from '../../base/time/slices.js';
+import { TurnBudget } from '../../base/time/turn-budget.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { CallResult, PlacementRole } from './api.js';
@@ -30,11 +30,11 @@ export class SlotCalls {
   /** Slots whose held calls only wait for a later turn. */
   readonly #postponed = new Set<number>();
   /** The size of the large held calls that have run in this turn, less that of the calls that have come behind them. */
-  #releasedBytes = 0;
-  #isRenewPlanned = false;
+  readonly #releasedBytes: TurnBudget;
 
   constructor(parts: SlotCallsParts) {
     this.#parts = parts;
+    this.#releasedBytes = new TurnBudget(parts.clock, releasedBytesPerTurn, { onRenew: this.#checkPostponed });
     this.#repeated = new RepeatedCalls(parts.machine, parts.changes, parts.clock);
     this.#running = new Uint32Array(parts.machine.context.slots.length);
   }
@@ -75,19 +75,14 @@ export class SlotCalls {
 
   /** All slots of a role can begin to serve in one turn, and their calls have collected for a long time. */
   #takeTurn({ body }: ArrivedCall): boolean {
-    if (body.length < largeCallBytes) return true;
-    if (this.#releasedBytes >= releasedBytesPerTurn) return false;
-    if (!this.#isRenewPlanned) endTurnWith(this.#parts.clock, this.#renew);
-    this.#isRenewPlanned = true;
-    this.#releasedBytes += body.length;
-    return true;
+    return body.length < largeCallBytes || this.#releasedBytes.take(body.length);
   }
 
   /** Earlier calls of the same size run in its place. Otherwise a slot that gets more than the limit of a turn would never catch up. */
   #holdBehind(state: SlotState, call: ArrivedCall): void {
     this.#hold(state, call);
     if (call.body.length < largeCallBytes) return;
-    this.#releasedBytes -= call.body.length;
+    this.#releasedBytes.spend(-call.body.length);
     this.check(state.index);
   }
 
@@ -97,9 +92,7 @@ export class SlotCalls {
     this.#postponed.add(slot);
   }
 
-  readonly #renew = (): void => {
-    this.#isRenewPlanned = false;
-    this.#releasedBytes = 0;
+  readonly #checkPostponed = (): void => {
     const slots = [...this.#postponed];
     this.#postponed.clear();
     for (const slot of slots) this.check(slot);

@@ -34,4 +34,16 @@ describe('the budget of a turn', () => {
     );
     assert.deepEqual([budget.waitingCost, budget.take(1)], [0, true]);
   });
+
+  it('counts finished work and refunds, and is renewed once without the debt', () => {
+    const clock = new Simulator({ seed: 1 });
+    const renewals: number[] = [];
+    const budget: TurnBudget = new TurnBudget(clock, 10, { onRenew: () => void renewals.push(budget.left) });
+    budget.spend(15);
+    assert.deepEqual([budget.left, budget.take(1)], [-5, false]);
+    budget.spend(-15);
+    assert.equal(budget.take(30), true);
+    clock.run(1);
+    assert.deepEqual(renewals, [10]);
+  });
 });

@@ -3,8 +3,9 @@ import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../
 import { groupsWonMax, topicLengthMax } from '../../../base/limits.js';
 import { findBusTenant } from '../../../base/tenant-names.js';
 import { HeldWorks } from '../../../base/time/held-works.js';
-import { endTurnWith, type Sliced, type SliceQueue } from '../../../base/time/slices.js';
+import type { Sliced, SliceQueue } from '../../../base/time/slices.js';
 import { findTopicFault } from '../../../base/topic.js';
+import { TurnBudget } from '../../../base/time/turn-budget.js';
 import {
   beginFrame,
   findPlainTopicId,
@@ -88,8 +89,7 @@ export class InLane {
   #ackDueAt: MonotonicMs | undefined;
   #ackNow = false;
   #unackedBytes = 0;
-  /** See `laneTurnDeliveriesMax`. */
-  #turnDeliveries = 0;
+  readonly #deliveries: TurnBudget;
   /** Where the body of the record begins at which `#records` has stopped, because the turn was full. */
   #pausedAt: number | undefined;
   #isAckWaiting = false;
@@ -102,6 +102,7 @@ export class InLane {
 
   constructor(host: InLaneHost, setup: InLaneSetup) {
     this.#host = host;
+    this.#deliveries = new TurnBudget(host.clock, laneTurnDeliveriesMax);
     this.#held = new HeldWorks(host.slices);
     this.key = setup.key;
     this.window = setup.window;
@@ -229,7 +230,7 @@ export class InLane {
   }
 
   #mustPause(kind: number): boolean {
-    return kind === recordKind.won && this.#turnDeliveries >= laneTurnDeliveriesMax;
+    return kind === recordKind.won && this.#deliveries.left <= 0;
   }
 
   #countGroups({ topic, won }: ArrivedEvent): void {
@@ -237,13 +238,8 @@ export class InLane {
     // The senders of a tenant wait for this acknowledgement.
     if (isOfTenant) this.#ackNow = true;
     else if (won.length < countedGroupsMin) return;
-    if (this.#turnDeliveries === 0) endTurnWith(this.#host.clock, this.#renewTurn);
-    this.#turnDeliveries += won.length * (isOfTenant ? laneDeliveryWeight : 1);
+    this.#deliveries.spend(won.length * (isOfTenant ? laneDeliveryWeight : 1));
   }
-
-  readonly #renewTurn = (): void => {
-    this.#turnDeliveries = 0;
-  };
 
   #endFrame(isSound: boolean): void {
     if (!isSound) {
