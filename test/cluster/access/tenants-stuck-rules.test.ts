@@ -7,6 +7,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { Pending } from '../../../src/base/pending.js';
 import { busRootOf } from '../../../src/base/tenant-names.js';
 import { sleep } from '../../../src/base/time/waiting.js';
+import { type TenantWaiting, tenantWaitingMax, tenantWaitingOf } from '../../../src/cluster/access/tenant-waiting.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
 import { OpenEvents } from '../../../src/features/rules/quota/open-events.js';
@@ -29,6 +30,7 @@ const toRule = (name: string, fields: string): string => `{ kind: rule, name: ${
 describe('a tenant whose rules have stuck outputs', () => {
   let site: TenantSite;
   let quota: TenantQuota;
+  let waiting: TenantWaiting;
   let sentCount = 0;
 
   afterEach(() => mock.restoreAll());
@@ -38,6 +40,7 @@ describe('a tenant whose rules have stuck outputs', () => {
     await site.plant.apply(...documents);
     await site.plant.pass(3000);
     quota = TenantQuota.of(Budget.of(site.node.parts.clock, 'acme'));
+    waiting = tenantWaitingOf(site.node.parts.clock, 'acme');
   }
 
   /** Publishes at QoS 1 from a new client. The result counts the acknowledgements since its last call. */
@@ -55,7 +58,7 @@ describe('a tenant whose rules have stuck outputs', () => {
       await site.plant.pass(100);
     }
     await site.plant.pass(25_000);
-    assert.equal(quota.keepingCount, 4096);
+    assert.equal(waiting.openEvents.count, 4096);
     await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
     await site.plant.pass(1000);
     const countAcks = await send('in', 10);
@@ -274,18 +277,30 @@ describe('a tenant whose rules have stuck outputs', () => {
       );
       await send('in', 10);
       await site.plant.pass(2000);
-      const waitingCount = (quota.keepingCount += others);
+      const waitingCount = (waiting.openEvents.count += others);
       await send('in', 10);
       const countAcks = await send('b', 40);
       await site.plant.pass(1000);
-      assert.deepEqual([waitingCount > others, quota.keepingCount, countAcks()], [true, waitingCount, 40]);
+      assert.deepEqual([waitingCount > others, waiting.openEvents.count, countAcks()], [true, waitingCount, 40]);
     });
 
     it('goes on with a corrected rule', async () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(2000);
-      quota.keepingCount += others;
+      waiting.openEvents.count += others;
+      await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
+      await site.plant.pass(1000);
+      const countAcks = await send('in', 10);
+      await site.plant.pass(1000);
+      assert.equal(countAcks(), 10);
+    });
+
+    it('goes on with a corrected rule while its deliveries are at their limit', async () => {
+      await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
+      await send('in', 10);
+      await site.plant.pass(2000);
+      waiting.deliveries.count += tenantWaitingMax;
       await site.plant.apply(toRule('r', 'from: /mqtt/in, to: /out'));
       await site.plant.pass(1000);
       const countAcks = await send('in', 10);
@@ -297,12 +312,12 @@ describe('a tenant whose rules have stuck outputs', () => {
       await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
       await send('in', 10);
       await site.plant.pass(2000);
-      const waitingCount = (quota.keepingCount += 3 * others);
+      const waitingCount = (waiting.openEvents.count += 3 * others);
       await site.plant.apply(toRule('r', 'from: /mqtt/in, where: value != null, stream: full'));
       await site.plant.pass(1000);
       await send('in', 10);
       await site.plant.pass(500);
-      assert.equal(quota.keepingCount, waitingCount);
+      assert.equal(waiting.openEvents.count, waitingCount);
     });
 
     it('gets no further ones from a rule that sends only some events to the full stream', async () => {
@@ -314,10 +329,10 @@ describe('a tenant whose rules have stuck outputs', () => {
         await send('in/cold', 1);
       }
       await site.plant.pass(200);
-      const waitingCount = (quota.keepingCount += others);
+      const waitingCount = (waiting.openEvents.count += others);
       await send('in/hot', 10);
       await site.plant.pass(300);
-      assert.deepEqual([waitingCount > others, quota.keepingCount], [true, waitingCount]);
+      assert.deepEqual([waitingCount > others, waiting.openEvents.count], [true, waitingCount]);
     });
 
     it('gets no further ones through another rule', async () => {
@@ -330,11 +345,11 @@ describe('a tenant whose rules have stuck outputs', () => {
       await site.plant.pass(2000);
       await site.plant.apply(toRule('second', 'from: /mqtt/b, to: /next'));
       await site.plant.pass(1000);
-      const waitingCount = (quota.keepingCount += others);
+      const waitingCount = (waiting.openEvents.count += others);
       await send('b', 10);
       await site.plant.pass(500);
       // The new rule takes its events, because none of them has waited yet.
-      assert.equal(quota.keepingCount, waitingCount + 10);
+      assert.equal(waiting.openEvents.count, waitingCount + 10);
     });
 
     it('does not wait for ever for rules that feed each other', async () => {
@@ -344,8 +359,8 @@ describe('a tenant whose rules have stuck outputs', () => {
       const isFull = mock.method(OpenEvents.prototype, 'isFull', (fillMax: number) => fillMax > 1);
       const countAcks = await send('in', 20);
       await site.plant.pass(1500);
-      assert.equal(quota.keepingCount, 20);
-      quota.keepingCount += others;
+      assert.equal(waiting.openEvents.count, 20);
+      waiting.openEvents.count += others;
       isFull.mock.restore();
       await site.plant.pass(8000);
       assert.equal(countAcks(), 20);

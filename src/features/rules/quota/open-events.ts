@@ -1,11 +1,10 @@
 import type { Clock } from '../../../base/clock.js';
 import { type Live, LiveList } from '../../../base/collections/live-list.js';
+import { tenantWaitingMax, tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
 import type { TenantQuota } from './tenant-quota.js';
 
 /** The open events of all rules of a tenant. More than a healthy load has. */
 const keepingMax = 8192;
-/** Each new version of a stuck rule takes events for `oldMs`, so from this number on none gets that time. */
-const forgettingMax = 50_000;
 /** A rule with an event of this age is one of the causes. */
 const oldMs = 1000;
 /** A rule can always have so many for each number of hops. Otherwise rules that feed each other could wait for ever, once the tenant is above every limit. */
@@ -25,19 +24,19 @@ class OpenEvent implements Live<OpenEvent> {
 /** The acknowledged events of one rule of a tenant whose outputs are not stored yet. `fillMax` is the result of `findFillMax` for an event. */
 export class OpenEvents {
   readonly #clock: Clock;
-  readonly #quota: TenantQuota;
+  readonly #ofTenant: { count: number };
   /** Those since `forgetAges`. */
   readonly #events = new LiveList<OpenEvent>();
   readonly #countByFill = new Map<number, number>();
 
   constructor(clock: Clock, quota: TenantQuota) {
     this.#clock = clock;
-    this.#quota = quota;
+    this.#ofTenant = tenantWaitingOf(clock, quota.budget.tenant).openEvents;
   }
 
   /** True if the rule must refuse a further event. A rule whose outputs flow is not held back for the others. */
   isFull(fillMax: number): boolean {
-    if (this.#quota.keepingCount < keepingMax * fillMax) return false;
+    if (this.#ofTenant.count < keepingMax * fillMax) return false;
     if ((this.#countByFill.get(fillMax) ?? 0) < fewEvents) return false;
     const { oldest } = this.#events;
     return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= oldMs;
@@ -54,13 +53,13 @@ export class OpenEvents {
     };
   }
 
-  /** For a new version of the rule. The events of the versions before still count for the tenant. */
+  /** For a new version of the rule. The events of the versions before still count for the tenant, or each new version of a stuck rule would add more. */
   forgetAges(): void {
-    if (this.#quota.keepingCount < forgettingMax) this.#events.clear();
+    if (this.#ofTenant.count < tenantWaitingMax) this.#events.clear();
   }
 
   #count(fillMax: number, change: number): void {
     this.#countByFill.set(fillMax, (this.#countByFill.get(fillMax) ?? 0) + change);
-    this.#quota.keepingCount += change;
+    this.#ofTenant.count += change;
   }
 }

@@ -75,8 +75,6 @@ export class TenantQuota {
   readonly idTables: SharedTables<Promise<void> | undefined> = new SharedTables(this.ids, 0.5);
   /** The heap of keys that are decoded until their next write. */
   decodedBytes: number = 0;
-  /** The acknowledged events of rules without state whose outputs are not stored yet. */
-  keepingCount: number = 0;
   /** The node sets it before a rule runs. */
   findBytesMax: () => number = () => Infinity;
 

@@ -20,7 +20,6 @@ const none: ReadonlyMap<string, RunningReceiver> = new Map();
 class NodeReceivers implements QueueHost {
   readonly #host: FeatureHost;
   readonly #byTenant = new Map<string | undefined, Map<string, RunningReceiver>>();
-  readonly #capacities = new Map<string, { bytes: number }>();
   #isServed = false;
 
   constructor(host: FeatureHost) {
@@ -35,12 +34,6 @@ class NodeReceivers implements QueueHost {
     return this.#byTenant.get(tenant) ?? none;
   }
 
-  capacityOf(tenant: string): { bytes: number } {
-    const capacity = this.#capacities.get(tenant) ?? { bytes: 0 };
-    this.#capacities.set(tenant, capacity);
-    return capacity;
-  }
-
   isSuspended(tenant: string | undefined): boolean {
     if (isIsolated(this.#host)) return true;
     return tenant !== undefined && this.#host.parts.access.findTenant(tenant)?.phase !== undefined;
@@ -49,10 +42,9 @@ class NodeReceivers implements QueueHost {
   async start(name: string, settings: ReceiverSettings): Promise<RunningReceiver> {
     const [tenant, placement] = [findTenant(name), await this.placement()];
     const { codec } = createLocalHost(this.#host.parts);
-    const capacity = tenant === undefined ? undefined : this.capacityOf(tenant);
     this.#serve();
     const isSuspended = (): boolean => this.isSuspended(tenant);
-    const receiver = new RunningReceiver(this.#host, settings, { name, codec, placement, capacity, isSuspended });
+    const receiver = new RunningReceiver(this.#host, settings, { name, codec, placement, isSuspended });
     this.#byTenant.set(tenant, (this.#byTenant.get(tenant) ?? new Map<string, RunningReceiver>()).set(name, receiver));
     return receiver;
   }

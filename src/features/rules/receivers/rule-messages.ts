@@ -53,7 +53,6 @@ export class RuleMessages implements StepMessages {
       logger,
       codec: host.codec,
       concerns: host.concerns,
-      capacity: this.#tenant === undefined ? undefined : host.queues?.capacityOf(this.#tenant),
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
       expired: (count) => this.#giveUp(count, 'they could not be sent in time'),
       send: (batch) => this.#sendAgain(batch),

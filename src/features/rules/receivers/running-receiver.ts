@@ -47,7 +47,7 @@ export class RunningReceiver {
   constructor(
     host: FeatureHost,
     settings: ReceiverSettings,
-    parts: Pick<StoredQueueDeps, 'name' | 'codec' | 'placement' | 'capacity' | 'isSuspended'>,
+    parts: Pick<StoredQueueDeps, 'name' | 'codec' | 'placement' | 'isSuspended'>,
   ) {
     const { clock, logger } = host.parts;
     [this.#host, this.#name, this.settings] = [host, parts.name, settings];

@@ -8,6 +8,7 @@ import { findTenant } from '../../../base/tenant-names.js';
 import { Alarm as Timer } from '../../../base/time/alarm.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
+import { tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
 import type { Concern, Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { CallResult, Placement, PlacementRole, RecordSide } from '../../../state/placement/api.js';
@@ -30,8 +31,6 @@ export interface QueueHost {
   placement(): Promise<Pick<Placement, 'join' | 'call'>>;
   /** The receivers of a tenant, or of the operator, by their names in the cluster. */
   findReceivers(tenant: string | undefined): ReadonlyMap<string, { readonly queue: StoredQueue; waitMs(): number }>;
-  /** The bytes in the queues of one tenant at this node. */
-  capacityOf(tenant: string): { bytes: number };
   /** True while a tenant or this node may send nothing. */
   isSuspended(tenant: string | undefined): boolean;
 }
@@ -47,7 +46,6 @@ export interface StoredQueueDeps {
   readonly concerns: Pick<Concerns, 'addCheck'> | undefined;
   /** Without it the queue stays in this process. */
   readonly placement: Pick<Placement, 'join' | 'call'> | undefined;
-  readonly capacity: { bytes: number } | undefined;
   isSuspended(): boolean;
   /** Messages with `untilMs`, or for deferred addresses, were given up. */
   expired(count: number): void;
@@ -110,6 +108,7 @@ export async function askDeliveries(
 /** The messages of a receiver or a rule, as a role of placement with one slot. Its owner sends them. */
 export class StoredQueue {
   readonly #deps: StoredQueueDeps;
+  readonly #ofTenant: { bytes: number } | undefined;
   readonly #role: RuleRole;
   readonly #timer: Timer;
   readonly #cancel = new CancelSource();
@@ -128,6 +127,8 @@ export class StoredQueue {
   constructor(deps: StoredQueueDeps) {
     const { placement, clock, kind, name } = deps;
     this.#deps = deps;
+    const tenant = findTenant(deps.name);
+    this.#ofTenant = tenant === undefined ? undefined : tenantWaitingOf(deps.clock, tenant).messages;
     this.#timer = new Timer(clock, () => this.#sendDue());
     const role = this.#createRole();
     this.#role =
@@ -264,7 +265,7 @@ export class StoredQueue {
     if (this.#deps.routing !== undefined && message.line !== '' && message.alarm !== undefined) {
       this.#contradict(message.alarm);
     }
-    const bytes = this.#deps.capacity?.bytes ?? this.#bytes;
+    const bytes = this.#ofTenant?.bytes ?? this.#bytes;
     const isOver = message.outcome !== undefined;
     // The change of an alarm is as large as the one that it replaces, but a text may be much larger.
     const mayGrow = !this.#sizes.has(keyOf(message)) || (!isOver && message.content !== undefined);
@@ -304,7 +305,7 @@ export class StoredQueue {
     if (record === undefined) this.#sizes.delete(key);
     else this.#sizes.set(key, record.length);
     this.#bytes += bytes;
-    if (this.#deps.capacity !== undefined) this.#deps.capacity.bytes += bytes;
+    if (this.#ofTenant !== undefined) this.#ofTenant.bytes += bytes;
   }
 
   #release(): void {
@@ -362,7 +363,7 @@ export class StoredQueue {
   /** The copies for deferred addresses must leave capacity for new alarms. */
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
-    if ((this.#deps.capacity?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
+    if ((this.#ofTenant?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
     this.#deps.expired(messages.length);
     return { ...result, deferred: undefined };
   }
