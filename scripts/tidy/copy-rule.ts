@@ -10,6 +10,8 @@ interface Copy {
 }
 
 const time = String.raw`[\w.#]*(Ms|[pP]ause)`;
+/** Also with a default, as in `(heap?.limitBytes ?? 0)`. `memory.limitBytes` is the size of the machine. */
+const heapLimit = String.raw`([hH]eapLimit(Bytes|\(\))|heap_size_limit|(?<!memory\.)\blimitBytes)(\?\?[\w.()]+)?\)?`;
 const copies: readonly Copy[] = [
   { is: ts.isBinaryExpression, form: /^[\w.#]+\*2\*\*\D/, remedy: 'take retryDelayMs' },
   {
@@ -25,11 +27,16 @@ const copies: readonly Copy[] = [
   { is: ts.isCallExpression, form: /^Promise\.race\(\[.*\bsleep\(/, remedy: 'take endsInTime, which ends its timer' },
   { is: ts.isCallExpression, form: /^([\w.#]+)\.delete\(\1\.(keys|values)\(\)\.next\(/, remedy: 'take a BoundedMap' },
   { is: ts.isBinaryExpression, form: /^\(\w+-1\)>>>?1$/, remedy: 'take a TimerQueue' },
+  {
+    is: ts.isBinaryExpression,
+    form: new RegExp(String.raw`^(?!.*shareOfHeap\().*${heapLimit}([*/]|>>)[\w(]|\*\(?[\w.#?]*${heapLimit}$`),
+    remedy: 'add a row to heapTable, and take shareOfHeap',
+  },
 ];
 
-/** Backoff, sleep, bounded map and heap exist once. */
+/** Backoff, sleep, bounded map, binary heap and the shares of the heap limit exist once. */
 export function copyRule({ path, ast }: Source): readonly string[] {
-  if (/^src\/base\/(time|collections)\//.test(path)) return [];
+  if (/^src\/base\/(time\/|collections\/|heap-table\.ts)/.test(path)) return [];
   const wrong: string[] = [];
   visit(ast, (node) => {
     const possible = copies.filter(({ is }) => is(node));

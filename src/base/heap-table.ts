@@ -1,6 +1,6 @@
 /**
- * Every fraction of the heap limit. A share is a ceiling and reserves nothing: it keeps one cause from ending the process. The shares that stay
- * filled fit together, with space for any one burst. All bursts at once do not fit, so the heap guard also watches the measured heap.
+ * Every fraction of the heap limit. A share is a ceiling and reserves nothing: it keeps one cause from ending the process. The resident
+ * shares fit together, with space for any one burst. All shares at once do not fit, so the heap guard also watches the measured heap.
  * See docs/internals/budgets.md.
  */
 import { payloadBytesMax } from './limits.js';
@@ -70,4 +70,20 @@ export const heapTable = {
 export function shareOfHeap(name: keyof typeof heapTable, heapLimitBytes: number): number {
   const { share, bytesMin = 0, bytesMax = Infinity }: HeapRow = heapTable[name];
   return Math.min(bytesMax, Math.max(bytesMin, Math.floor(heapLimitBytes * share)));
+}
+
+/** The first step of the heap guard, which covers the whole heap and so adds to no sum. From here the largest owners get nothing new. */
+export const nearShare = 0.7;
+/** From here nobody does. */
+export const fullShare = 0.85;
+/** V8 collects about halfway to the limit, so from here there is no time to see whether refusals are enough. */
+export const urgentShare = 0.9;
+/** From here even a strict session drops a message whose publisher cannot be refused any more. The end of the process would lose more. */
+export const lastShare = 0.95;
+/** A smaller change of the heap may be garbage. */
+export const changeShare = 0.01;
+
+/** To refuse a smaller owner would not help the node. */
+export function findOwnerBytesMin(heapLimitBytes: number): number {
+  return heapLimitBytes * 0.02;
 }

@@ -41,16 +41,6 @@ export const payloadBytesMax = 67_108_864;
 /** Largest encoded event, request or answer. The rest of a payload is for what travels with it. */
 export const eventBytesMax: number = payloadBytesMax - 4_194_304;
 
-/** Most memory that the objects of one value from an edge may take, without its texts and bytes: an eighth of the heap, and at least 32 MiB. */
-export function findAccountValueHeapMax(heapLimitBytes: number): number {
-  return Math.max(33_554_432, Math.floor(heapLimitBytes / 8));
-}
-
-/** Largest payload from an edge: a sixteenth of the heap, because its text can take twice its bytes there. The largest chunk of a stream always fits. */
-export function findAccountPayloadMax(heapLimitBytes: number): number {
-  return Math.min(payloadBytesMax, Math.max(18_874_368, Math.floor(heapLimitBytes / 16)));
-}
-
 /** Most groups of one node that can receive the same event or request. Further groups get nothing. */
 export const groupsWonMax = 4096;
 

@@ -1,5 +1,6 @@
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
 import { countSteps } from '../base/time/slices.js';
+import { shareOfHeap } from '../base/heap-table.js';
 import { FlowLists } from './yaml-flow-lists.js';
 
 /** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */
@@ -19,10 +20,12 @@ export type RefuseExcess = (offset: number, excess: string) => never;
 const depthMax = 100;
 /** Tokens that take some milliseconds. */
 const stepsPerSlice = 2000;
+const bytesPerToken = 512;
 
-/** The limits for an operator: one document fills at most a quarter of the heap. A heap limit of 0 is unknown, and counts as a small one. */
+/** The limits for an operator. A heap limit of 0 is unknown, and counts as a small one. */
 export function findYamlLimits(heapLimitBytes: number): YamlLimits {
-  return { tokensMax: Math.max(100_000, Math.floor(heapLimitBytes / 2048)), lengthMax: 4_000_000, marksMax: 10_000 };
+  const tokensMax = Math.max(100_000, Math.floor(shareOfHeap('yamlDocument', heapLimitBytes) / bytesPerToken));
+  return { tokensMax, lengthMax: 4_000_000, marksMax: 10_000 };
 }
 
 /** Like `parser.parse`, but it counts each token before the parser gets it. So no tree is built of a document beyond the limits. `undefined` ends a slice. */

@@ -1,7 +1,7 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import type { ClusterError } from '../base/errors.js';
-import { findAccountValueHeapMax } from '../base/limits.js';
 import type { Sliced } from '../base/time/slices.js';
+import { shareOfHeap } from '../base/heap-table.js';
 import { readHeapLimit } from '../io/nodejs/read-heap.js';
 import type { RuleFunctions } from './api.js';
 import { readJsonInSlices } from './built-in-functions.js';
@@ -91,7 +91,7 @@ export class SlicedEvaluation implements StepCounter {
   /** An estimate of the heap for the values that it has made and may still hold. */
   #bytes = 0;
 
-  constructor(expression: SlicedExpression, bytesMax: number = 2 * findAccountValueHeapMax(readHeapLimit())) {
+  constructor(expression: SlicedExpression, bytesMax: number = shareOfHeap('evaluation', readHeapLimit())) {
     this.#expression = expression;
     this.#bytesMax = bytesMax;
   }

@@ -33,7 +33,6 @@ import { NodeRpc } from '../cluster/rpc/node-rpc.js';
 import { SharedTables } from '../cluster/table/shared-tables.js';
 import { addressToText, isLoopbackHost } from '../base/address.js';
 import { CancelSource, type CancelToken } from '../base/cancel.js';
-import { findAccountPayloadMax } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { LaneCodec } from '../io/codec/api.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
@@ -49,6 +48,7 @@ import { StopSteps } from '../host/stop-steps.js';
 import { announceZone, createZoneOf } from '../host/zones.js';
 import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../base/collections/undo-stack.js';
+import { shareOfHeap } from '../base/heap-table.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { GuessLimit } from '../cluster/access/guess-limit.js';
 import { Usage } from '../cluster/access/usage.js';
@@ -289,7 +289,7 @@ function createLinks(
       linksMax: options.linksMax,
       refusesOldHello: options.refuseOldHandshake,
       accountKey: (account: string) => options.access.keyOf(account),
-      accountPayloadMaxBytes: findAccountPayloadMax(environment.readHeap?.().limitBytes ?? 0),
+      accountPayloadMaxBytes: shareOfHeap('accountPayload', environment.readHeap?.().limitBytes ?? 0),
       ...versionsOf(environment),
       checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),
     }),

@@ -28,8 +28,9 @@ import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
 import { createLinkConnections } from '../io/tls/link-connections.js';
-import { findUnreadBytesMax, UnreadBytes } from '../io/transport/unread-bytes.js';
+import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { LimitedLog } from '../base/limited-log.js';
+import { shareOfHeap } from '../base/heap-table.js';
 import { readHeap, readHeapLimit, readMemory, watchHeap } from '../io/nodejs/read-heap.js';
 import { transportMetrics } from '../io/transport/transport-metrics.js';
 
@@ -84,7 +85,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
 }
 
 function createUnreadBytes(log: LimitedLog, metrics: Metrics): UnreadBytes {
-  const bytesMax = findUnreadBytesMax(readHeapLimit());
+  const bytesMax = shareOfHeap('unreadBytes', readHeapLimit());
   return new UnreadBytes(bytesMax, (bytes) => {
     transportMetrics.slowClientsClosed.in(metrics).add();
     log.warn(slowClientText, { bytes, bytesMax });

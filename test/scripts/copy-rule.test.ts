@@ -11,4 +11,19 @@ describe('the rule against copies', () => {
       assert.match(copyRule(parseSource('src/host/x.ts', text)).join(), /take retryDelayMs/);
     }
   });
+
+  it('finds a fraction of the heap limit outside its table', () => {
+    for (const text of [
+      'bytes = heapLimitBytes / 8;',
+      'bytes = 0.25 * readHeapLimit();',
+      'bytes = this.#limitBytes * share;',
+      'bytes = (readHeap?.().limitBytes ?? Infinity) / 16;',
+    ]) {
+      assert.match(copyRule(parseSource('src/host/x.ts', text)).join(), /take shareOfHeap/, text);
+      assert.deepEqual(copyRule(parseSource('src/base/heap-table.ts', text)), []);
+    }
+    const right =
+      "all = [liveBytes / limitBytes, memory.limitBytes * share, shareOfHeap('jobRuns', limitBytes) / 125];";
+    assert.deepEqual(copyRule(parseSource('src/host/x.ts', right)), []);
+  });
 });

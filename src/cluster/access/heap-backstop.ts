@@ -1,6 +1,7 @@
 import { after, type Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
-import { fullShare, type HeapReading, lastShare } from './heap-guard.js';
+import { changeShare, fullShare, lastShare, urgentShare } from '../../base/heap-table.js';
+import type { HeapReading } from './heap-guard.js';
 import type { Payer } from './machine/quotas.js';
 
 /** Calls the listener after each full collection of garbage. */
@@ -27,10 +28,6 @@ export interface BackstopDeps {
 /** The reason that a client gets. */
 const closedForHeapText = 'the node is near its heap limit, and closes connections of its largest logins';
 
-/** V8 collects about halfway to the limit, so from here there is no time to see whether refusals are enough. */
-const urgentShare = 0.9;
-/** A smaller change of the heap may be garbage. */
-const changeShare = 0.01;
 /** Closed clients come back at once. */
 const refuseMs = 10_000;
 /** Each connection can have a will. */

@@ -1,3 +1,5 @@
+import { findOwnerBytesMin } from '../../base/heap-table.js';
+
 /** The part of the heap in which objects stay. */
 export interface HeapReading {
   /** Without garbage, as far as that is known. */
@@ -24,15 +26,6 @@ export interface HeapShares {
   readonly withCopies: number;
 }
 
-/** From here the largest owners get nothing new. */
-export const nearShare = 0.7;
-/** From here nobody does. */
-export const fullShare = 0.85;
-/** From here even a strict session drops a message whose publisher cannot be refused any more. The end of the process would lose more. */
-export const lastShare = 0.95;
-/** To refuse a smaller owner would not help the node. */
-const ownerShareMin = 0.02;
-
 /** The capacity of the owners is what the rest of the process leaves. So the data of a program alone never refuses a client. */
 export function findHeapShares(
   { liveBytes, limitBytes, isOld }: HeapReading,
@@ -40,11 +33,11 @@ export function findHeapShares(
 ): HeapShares {
   const own = Math.max(all, Math.min(liveBytes, all + left));
   const others = isOld === true ? 0 : Math.max(0, liveBytes - own);
-  const capacity = Math.max(limitBytes - others, limitBytes * ownerShareMin);
+  const capacity = Math.max(limitBytes - others, findOwnerBytesMin(limitBytes));
   return { used: own / capacity, withCopies: (own + stored) / capacity };
 }
 
 /** Says whether an owner is one of the largest. */
 export function isLargeOwner(bytes: number, largestBytes: number, { limitBytes }: HeapReading): boolean {
-  return bytes >= Math.max(largestBytes / 2, limitBytes * ownerShareMin);
+  return bytes >= Math.max(largestBytes / 2, findOwnerBytesMin(limitBytes));
 }

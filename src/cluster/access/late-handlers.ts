@@ -1,6 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
-import { allShare, ownerShare, smallBytes } from './open-requests.js';
+import { shareOfHeap } from '../../base/heap-table.js';
+import { smallBytes } from './open-requests.js';
 
 /** What a running handler costs besides its input. */
 const handlerBytes = 2048;
@@ -14,9 +15,10 @@ export interface LateWork {
   readonly isBuiltIn: boolean;
 }
 
-/** Counts the inputs of handlers that still run although no caller waits for them. Their callers have stopped counting, and could send more for ever. They have as much capacity as open requests. */
+/** Counts the inputs of handlers that still run although no caller waits for them. Their callers have stopped counting, and could send more for ever. */
 export class LateHandlers {
-  readonly #limitBytes: number;
+  readonly #allBytesMax: number;
+  readonly #ownerBytesMax: number;
   readonly #onRefusal: (owner: string, why: string) => void;
   readonly #byOwner = new Map<string, number>();
   /** A handler that waits for a forgotten promise never ends, but its memory is freed. */
@@ -24,18 +26,19 @@ export class LateHandlers {
   #all = 0;
 
   constructor(limitBytes: number, onRefusal: (owner: string, why: string) => void) {
-    this.#limitBytes = limitBytes;
+    this.#allBytesMax = shareOfHeap('lateHandlers', limitBytes);
+    this.#ownerBytesMax = shareOfHeap('lateHandlersOfOwner', limitBytes);
     this.#onRefusal = onRefusal;
   }
 
   /** While it is false, `findRefusal` finds none. */
   get isShort(): boolean {
-    return this.#all >= this.#limitBytes * ownerShare;
+    return this.#all >= this.#ownerBytesMax;
   }
 
   /** Counts until the returned function is called, or until `run` is garbage. The function may be called again. */
   add(run: object, work: LateWork): () => void {
-    const release = this.#count(work.owner, handlerBytes + this.#weigh(work, this.#limitBytes * allShare));
+    const release = this.#count(work.owner, handlerBytes + this.#weigh(work, this.#allBytesMax));
     this.#collected.register(run, release, release);
     return release;
   }
@@ -43,8 +46,8 @@ export class LateHandlers {
   /** Says why a handler may not begin, and reports it. */
   findRefusal(work: LateWork): ClusterError | undefined {
     const own = this.#byOwner.get(work.owner) ?? 0;
-    const isFull = !work.isBuiltIn && this.#all >= this.#limitBytes * allShare;
-    const fits = isFull ? own + this.#weigh(work, smallBytes) <= smallBytes : own < this.#limitBytes * ownerShare;
+    const isFull = !work.isBuiltIn && this.#all >= this.#allBytesMax;
+    const fits = isFull ? own + this.#weigh(work, smallBytes) <= smallBytes : own < this.#ownerBytesMax;
     if (fits) return undefined;
     const why = `handlers for which no caller waits take too much of the heap, so ${work.owner.slice(0, 100)} must wait for their end`;
     this.#onRefusal(work.owner, why);

@@ -1,4 +1,5 @@
-import { type HeapShares, lastShare } from './heap-guard.js';
+import type { HeapShares } from './heap-guard.js';
+import { lastShare } from '../../base/heap-table.js';
 
 /** All memory of the process. Payloads lie outside of the heap, and the system ends a process that takes too much. */
 export interface MemoryReading {

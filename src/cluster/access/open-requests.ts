@@ -1,7 +1,5 @@
-/** The parts of the heap limit that the open requests of one owner, and of all, may take. */
-export const ownerShare: number = 1 / 8;
-/** See `ownerShare`. */
-export const allShare: number = 1 / 4;
+import { shareOfHeap } from '../../base/heap-table.js';
+
 /** An owner with so little passes while others use up the capacity of all. */
 export const smallBytes = 262_144;
 
@@ -16,13 +14,15 @@ export class OpenRequests {
   }
 
   isFull(limitBytes: number): boolean {
-    return this.#all >= limitBytes * allShare;
+    return this.#all >= shareOfHeap('openRequests', limitBytes);
   }
 
   /** The first large request of an owner needs only the capacity of all, so that no size is refused for good. */
   hasCapacity(owner: string, bytes: number, limitBytes: number): boolean {
     const own = this.#byOwner.get(owner) ?? 0;
-    return !this.isFull(limitBytes) && (own <= smallBytes || own + bytes <= limitBytes * ownerShare);
+    return (
+      !this.isFull(limitBytes) && (own <= smallBytes || own + bytes <= shareOfHeap('openRequestsOfOwner', limitBytes))
+    );
   }
 
   /** Negative bytes give them back. */

@@ -1,5 +1,5 @@
-import { lastShare } from './heap-guard.js';
 import type { MemoryReading } from './memory-guard.js';
+import { lastShare } from '../../base/heap-table.js';
 
 /** The record of a device that is about to grow. */
 export interface RecordGrowth {

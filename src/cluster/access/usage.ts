@@ -1,21 +1,14 @@
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { RateLimit } from '../../base/time/rate-limit.js';
+import { fullShare, lastShare, nearShare, shareOfHeap } from '../../base/heap-table.js';
 import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
-import {
-  findHeapShares,
-  fullShare,
-  type HeapReading,
-  type HeapShares,
-  isLargeOwner,
-  lastShare,
-  nearShare,
-} from './heap-guard.js';
+import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.js';
 import { HeldItems, type KeptItems } from './held-items.js';
 import { LateHandlers } from './late-handlers.js';
 import { LeftDevices } from './left-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
-import { OpenRequests, ownerShare } from './open-requests.js';
+import { OpenRequests } from './open-requests.js';
 import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';
 import { UsageMeter } from './usage-meter.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
@@ -177,7 +170,7 @@ export class Usage {
     const keep = (bytes: number): (() => void) => this.#keepRequest(payer, bytes);
     const open = (bytes: number): (() => void) =>
       bytes <= lightItemsBytes && !this.#requests.isFull(limitBytes) ? keep(bytes) : this.openRequest(payer, bytes);
-    return new HeldItems({ bytesMax: limitBytes * ownerShare, open, keep }, kept);
+    return new HeldItems({ bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), open, keep }, kept);
   }
 
   #keepRequest(payer: Payer, bytes: number): () => void {

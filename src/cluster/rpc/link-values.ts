@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { PayloadView } from '../../base/payload-view.js';
 import type { Sliced } from '../../base/time/slices.js';
+import { shareOfHeap } from '../../base/heap-table.js';
 import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.js';
 import { isSelfContained } from '../../io/codec/msgpack-forms.js';
 import { packAroundPart } from '../../io/codec/packed-parts.js';
@@ -8,7 +9,6 @@ import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '
 import { sharedBytesMax } from './byte-block.js';
 import { flagDefinitions } from './call-metadata.js';
 import { InputCopies } from './input-copies.js';
-import { findAccountValueHeapMax } from '../../base/limits.js';
 
 /**
  * Finds the codec for the values of calls on each link. With a lane codec a value may refer to definitions that were sent before. On a link
@@ -55,7 +55,7 @@ export class LinkValues {
     const readsAll = lane.capabilities.every((capability) => link.peer.capabilities.has(capability));
     const encoder = (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set());
     const heapBytesMax =
-      link.peer.account === undefined ? undefined : findAccountValueHeapMax(this.#readHeapLimit?.() ?? 0);
+      link.peer.account === undefined ? undefined : shareOfHeap('decodedValue', this.#readHeapLimit?.() ?? 0);
     const made = new LinkCodec(link, lane, encoder, heapBytesMax);
     this.#byLink.set(link, made);
     return made;

@@ -5,6 +5,7 @@ import { ClusterError } from '../../base/errors.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
 import { HeldWorks } from '../../base/time/held-works.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
+import { shareOfHeap } from '../../base/heap-table.js';
 import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';
@@ -83,7 +84,7 @@ export class WaitingEvents {
     const refusal = this.#refusals.get(event);
     if (refusal !== undefined) return refusal;
     const kind = isLong(event) ? 'long' : 'ready';
-    const bytesMax = kind === 'long' ? readHeapLimit() / 4 : readyBytesMax;
+    const bytesMax = kind === 'long' ? shareOfHeap('longEventsOfEdges', readHeapLimit()) : readyBytesMax;
     if (!isOfOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
     const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWait));
     this.#refusals.set(event, refused);

@@ -2,8 +2,8 @@ import type { Principal } from '../../cluster/access/principal.js';
 import { isLabelSelector } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../base/errors.js';
 import { LimitedLog } from '../../base/limited-log.js';
-import { findAccountValueHeapMax } from '../../base/limits.js';
 import { SliceQueue } from '../../base/time/slices.js';
+import { shareOfHeap } from '../../base/heap-table.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { usageOf } from '../../host/node-usage.js';
@@ -30,7 +30,7 @@ export function createRecordIntake(
   codec: LaneCodec,
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
   const { clock, readHeap } = host.environment;
-  const long = codec.createDecoder(findAccountValueHeapMax(readHeap?.().limitBytes ?? 0));
+  const long = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
   const decoders = { short: streams.parts.decoder, long };
   const slices = new SliceQueue(clock);
   const report = createReport(host);

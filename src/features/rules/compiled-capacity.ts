@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.js';
+import { shareOfHeap } from '../../base/heap-table.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { type HeapPool, HeapShare } from './fields/rule-weight.js';
 
@@ -22,7 +23,7 @@ const checkedMs = 60_000;
 /** The heap that the compiled rules of one node take. It limits new rules only, so that stored ones always start. */
 export class CompiledCapacity {
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #bytesMax: number;
+  readonly #heapLimitBytes: number;
   readonly #running = new Map<string, Share>();
   /** The oldest first. */
   readonly #checked = new Map<string, Share & { readonly at: number }>();
@@ -33,13 +34,13 @@ export class CompiledCapacity {
   /** A heap of unknown size limits nothing. */
   constructor(clock: Pick<Clock, 'now'>, heapLimitBytes = Infinity) {
     this.#clock = clock;
-    this.#bytesMax = heapLimitBytes / 4;
+    this.#heapLimitBytes = heapLimitBytes;
   }
 
   /** Begins to count a rule while it is compiled. `close` MUST follow, and `onChecked` in the same turn if the rule is right. */
   open({ name, tenant }: Named): { readonly heap: HeapShare | undefined; readonly close: () => void } {
     const draft: Draft = { name, ...(tenant !== undefined && { tenant }), bytes: 0 };
-    if (this.#bytesMax === Infinity) return { heap: undefined, close: () => undefined };
+    if (this.#heapLimitBytes === Infinity) return { heap: undefined, close: () => undefined };
     const findCapacity = (): number => {
       if (this.#last?.draft !== draft) this.#last = { draft, capacityBytes: this.findFree(draft) };
       return this.#last.capacityBytes;
@@ -62,7 +63,7 @@ export class CompiledCapacity {
     return { heap, close };
   }
 
-  /** What a new version of a rule may take. One rule gets half of the capacity, because its old version runs meanwhile. A tenant gets a quarter. */
+  /** What a new version of a rule may take. */
   findFree(rule: Named): number {
     const { name, tenant } = rule;
     for (const [known, { at }] of this.#checked) {
@@ -85,7 +86,11 @@ export class CompiledCapacity {
       count({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
       if (draft.name === name) versionBytes += draft.bytes;
     }
-    const free = Math.min(this.#bytesMax - all, tenant === undefined ? this.#bytesMax / 2 : this.#bytesMax / 4 - own);
+    const ownFree =
+      tenant === undefined
+        ? shareOfHeap('oneCompiledRule', this.#heapLimitBytes)
+        : shareOfHeap('compiledRulesOfTenant', this.#heapLimitBytes) - own;
+    const free = Math.min(shareOfHeap('compiledRules', this.#heapLimitBytes) - all, ownFree);
     // So a full node still takes the rules that it runs already.
     return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - versionBytes, 0);
   }

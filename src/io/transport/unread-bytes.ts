@@ -118,8 +118,3 @@ export class SlowReader {
     for (const chunk of this.#chunks.slice()) this.release(chunk);
   }
 }
-
-/** The limit for a process with this heap limit. It has capacity for two of the largest answers. */
-export function findUnreadBytesMax(heapLimitBytes: number): number {
-  return Math.max(heapLimitBytes / 2, 128 * 1024 * 1024);
-}

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
 import { readField } from '../../../src/base/errors.js';
-import { findAccountPayloadMax } from '../../../src/base/limits.js';
+import { shareOfHeap } from '../../../src/base/heap-table.js';
 import type { Codec } from '../../../src/io/codec/api.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { SharedEncoder } from '../../../src/io/codec/msgpack-lane.js';
@@ -22,7 +22,7 @@ const mebibyte = 1024 * 1024;
 
 describe('a hub', () => {
   it('takes larger messages from an edge the larger its heap is', () => {
-    const limits = [256, 512, 4096].map((heap) => findAccountPayloadMax(heap * mebibyte) / mebibyte);
+    const limits = [256, 512, 4096].map((heap) => shareOfHeap('accountPayload', heap * mebibyte) / mebibyte);
     assert.deepEqual(limits, [18, 32, 64]);
   });
 

@@ -6,6 +6,7 @@ import { headersBytesMax, headersMax, waitMaxMs } from '../../../base/limits.js'
 import { toOwnName } from '../../../base/tenant-names.js';
 import { stringify } from '../../../base/plain-json.js';
 import { textToBytes, utf8Length } from '../../../base/text.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
 import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
@@ -125,7 +126,7 @@ export function valueToPayload(value: unknown): Uint8Array {
  * which takes up to 64 bytes of memory meanwhile.
  */
 export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean {
-  return !(value instanceof Uint8Array) && countBytes(value, 0) > heapLimitBytes / 128;
+  return !(value instanceof Uint8Array) && 64 * countBytes(value, 0) > shareOfHeap('bytesAsJson', heapLimitBytes);
 }
 
 function countBytes(value: unknown, depth: number): number {

@@ -1,3 +1,5 @@
+import { shareOfHeap } from '../../../base/heap-table.js';
+
 /** What the waiting values of one device take of the heap. */
 export interface Weighed {
   heapBytes: number;
@@ -12,7 +14,7 @@ export class OutboxCapacity {
   #bytes = 0;
 
   constructor(heapLimitBytes: number) {
-    this.#bytesMax = heapLimitBytes / 8;
+    this.#bytesMax = shareOfHeap('deviceUpdates', heapLimitBytes);
   }
 
   /** Counts a change. Returns false, and counts nothing, if the device would grow although there is no capacity. */

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StoppageParts } from '../stoppage.js';
 
 /** The heap that a position takes without its name. That of a follower is a consumer. */
@@ -30,7 +31,7 @@ export class EdgePositions {
 
   constructor(parts: StoppageParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
     this.#parts = parts;
-    this.#bytesMax = heapLimitBytes / 16;
+    this.#bytesMax = shareOfHeap('edgePositions', heapLimitBytes);
   }
 
   /** Counts a position in a stream of the hub, unless it is known. Throws `protocol` or `overloaded`. */

@@ -1,3 +1,5 @@
+import { shareOfHeap } from '../../../base/heap-table.js';
+
 /** The sizes of an embedded store. Tests make them small, so that little data takes every path. */
 export interface StoreSizes {
   /** The heap of what is not flushed. A leader has up to twice as much, while it flushes. */
@@ -15,9 +17,9 @@ const mebibyte = 1024 * 1024;
 
 /** The sizes for a process with this much heap. */
 export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreSizes {
-  const freshBytes = Math.min(256 * mebibyte, Math.max(4 * mebibyte, heapLimitBytes / 16));
+  const freshBytes = shareOfHeap('historyUnflushed', heapLimitBytes);
   const cacheBytes = Math.min(32 * mebibyte, freshBytes);
-  const namesBytes = Math.min(1024 * mebibyte, Math.max(8 * mebibyte, heapLimitBytes / 8));
+  const namesBytes = shareOfHeap('historyNames', heapLimitBytes);
   return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
 }
 

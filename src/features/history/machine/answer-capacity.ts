@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 
 /** An answer that is being built. */
 interface OpenAnswer {
@@ -8,13 +9,13 @@ interface OpenAnswer {
 /** Usual answers fit into this, so large ones cannot take their capacity. */
 const freeBytes = 262_144;
 
-/** Limits the heap of the answers that a node builds at the same time. The largest one always goes on, and the others share an eighth of the limit. */
+/** Limits the heap of the answers that a node builds at the same time. The largest one always goes on, and the others have one share of the heap together. */
 export class AnswerCapacity {
   readonly #bytesMax: number;
   readonly #large = new Set<OpenAnswer>();
 
   constructor(heapLimitBytes: number) {
-    this.#bytesMax = heapLimitBytes / 8;
+    this.#bytesMax = shareOfHeap('historyAnswers', heapLimitBytes);
   }
 
   /** An answer may have grown. Throws `overloaded`. It MUST be released in any case. */

@@ -2,6 +2,7 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { sleep, waitUntil } from '../../../base/time/waiting.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';
@@ -17,8 +18,8 @@ import { jobToStream } from './queue-calls.js';
 import { type LeaderHost, QueueLeader } from './queue-leader.js';
 import { QueueJournal } from './queue-journal.js';
 
-/** A run with a UUID takes about 130 bytes, mostly outside the heap. The heap limit stands for the memory of the node. */
-const heapBytesPerRun = 400;
+/** About what a run with a UUID takes, mostly outside the heap. */
+const bytesPerRun = 125;
 /** A queue is read again at most this often, as when each write fails. */
 const reopenMs = 1000;
 /** A move waits this long for the followers of a new stream. Then a later one tries again. */
@@ -40,7 +41,7 @@ export class QueueLeaders {
   constructor(host: FeatureHost, deps: JobsDeps) {
     this.#host = host;
     this.#deps = deps;
-    this.#runsMax = (host.environment.readHeap?.().limitBytes ?? Infinity) / heapBytesPerRun;
+    this.#runsMax = shareOfHeap('jobRuns', host.environment.readHeap?.().limitBytes ?? Infinity) / bytesPerRun;
   }
 
   /** Rejects with `unavailable` unless this node leads the stream of the job. */

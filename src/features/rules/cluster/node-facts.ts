@@ -1,6 +1,7 @@
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { findTenant } from '../../../base/tenant-names.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
@@ -52,7 +53,7 @@ class NodeFacts {
 
   #createCache(quota: TenantQuota | undefined): DeviceCache {
     const node = this.#node;
-    const bytesMax = (hostOf(node).environment.readHeap?.().limitBytes ?? readHeapLimit()) / 16;
+    const bytesMax = shareOfHeap('deviceFacts', hostOf(node).environment.readHeap?.().limitBytes ?? readHeapLimit());
     return new DeviceCache({
       clock: node.parts.clock,
       logger: node.parts.logger,

@@ -9,6 +9,7 @@ import { checkFlag, checkInteger, optionError } from '../../../base/option-check
 import { findHint } from '../check/rule-hints.js';
 import { finishWithPauses, type Sliced } from '../../../base/time/slices.js';
 import { createYield } from '../../../base/time/turns.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.js';
 import type { RuleActivity } from '../rule-view.js';
 import { cancelOf } from '../../../cluster/rpc/cancel-of.js';
@@ -38,7 +39,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
   // Apart from the capacity of the running rules, so that a full node still checks and tries.
   const pool = {
-    freeBytes: (hostOf(node).environment.readHeap?.().limitBytes ?? Infinity) / 8,
+    freeBytes: shareOfHeap('ruleChecks', hostOf(node).environment.readHeap?.().limitBytes ?? Infinity),
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
   };
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });

@@ -1,11 +1,11 @@
 import { after, type Clock } from '../../../base/clock.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { findAccountValueHeapMax } from '../../../base/limits.js';
 import { Pending } from '../../../base/pending.js';
 import type { Backoff } from '../../../base/time/backoff.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { sleep } from '../../../base/time/waiting.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -115,7 +115,7 @@ export class FactsQueue {
   #findRefusal({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
     const { account } = this.#deps;
     if (account !== undefined) return account.hasCapacity(isAwaited ? 1 : bytes) ? undefined : account.refuse();
-    if (this.#turn.waitingBytes <= findAccountValueHeapMax(readHeapLimit())) return undefined;
+    if (this.#turn.waitingBytes <= shareOfHeap('ruleEvents', readHeapLimit())) return undefined;
     return new ClusterError('overloaded', 'too many events wait for the directory of devices');
   }
 

@@ -1,8 +1,8 @@
 import { after, type Clock } from '../../../base/clock.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { withoutCode, ClusterError } from '../../../base/errors.js';
-import { findAccountValueHeapMax } from '../../../base/limits.js';
 import { sleep } from '../../../base/time/waiting.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { NodeTurn } from './node-turn.js';
@@ -44,7 +44,7 @@ export class WaitingQueue<Item> {
 
   /** The first item always fits. Without capacity for a further one, the rule reports that, and the result is false. */
   add(item: Item, bytes: number): boolean {
-    const bytesMax = findAccountValueHeapMax(readHeapLimit());
+    const bytesMax = shareOfHeap('ruleEvents', readHeapLimit());
     if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > 2 * bytesMax)) {
       const error = new ClusterError('overloaded', 'too many events wait for the long work of the rule');
       this.#refuse(item, error);

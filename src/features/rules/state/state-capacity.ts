@@ -1,3 +1,5 @@
+import { shareOfHeap } from '../../../base/heap-table.js';
+
 /** The memory that the state of one rule may take on a node. */
 export interface StateCapacity {
   /** The heap for each kind of decoded values: keys, outputs, latest values, and a page of alarms. The rest stays encoded, outside the heap. */
@@ -22,5 +24,8 @@ export const remedies = {
 
 /** A heap of unknown size limits nothing. */
 export function heapToCapacity(heapLimitBytes: number = Infinity): StateCapacity {
-  return { decodedBytes: heapLimitBytes / 32, largeBytes: heapLimitBytes / 2 };
+  return {
+    decodedBytes: shareOfHeap('ruleDecoded', heapLimitBytes),
+    largeBytes: shareOfHeap('largeRuleRecords', heapLimitBytes),
+  };
 }

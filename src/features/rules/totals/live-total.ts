@@ -8,6 +8,7 @@ import { createYield } from '../../../base/time/turns.js';
 import { sleep } from '../../../base/time/waiting.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import { findOrder } from '../../../base/report-order.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs } from '../facts/known-device.js';
@@ -110,7 +111,10 @@ export class LiveTotal {
   #count(bytes: number): void {
     const { account, monitor, heapLimitBytes = Infinity } = this.#deps;
     if (this.#isStopped) return;
-    if (bytes > 0 && !(account?.hasCapacity(bytes) ?? this.#bytes + bytes <= heapLimitBytes / 16)) {
+    if (
+      bytes > 0 &&
+      !(account?.hasCapacity(bytes) ?? this.#bytes + bytes <= shareOfHeap('ruleTotal', heapLimitBytes))
+    ) {
       const remedy = account === undefined ? 'raise --max-old-space-size' : remedies.tenant;
       throw monitor.refuse('', 'has no memory left for the devices of its total', remedy);
     }

@@ -8,6 +8,7 @@ import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names
 import { finishWithPauses } from '../../../base/time/slices.js';
 import { createYield } from '../../../base/time/turns.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { warnedSteps } from '../../../expression/work-meter.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
@@ -89,7 +90,8 @@ class PastCall {
     this.#service = service;
     this.#request = request;
     this.#tenant = request.tenant;
-    this.#bytesMax = Math.min(runBytesMax, (createLocalHost(service.node.parts).heapLimitBytes ?? Infinity) / 32);
+    const { heapLimitBytes = Infinity } = createLocalHost(service.node.parts);
+    this.#bytesMax = Math.min(runBytesMax, shareOfHeap('ruleTrial', heapLimitBytes));
   }
 
   async answer(): Promise<PastResult> {

@@ -1,5 +1,6 @@
-import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
+import { findHeapShares } from '../../../cluster/access/heap-guard.js';
 import { findTenant } from '../../../base/tenant-names.js';
+import { nearShare, shareOfHeap } from '../../../base/heap-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { capacityMetrics } from './capacity-metrics.js';
 
@@ -16,13 +17,6 @@ export interface CapacityUser {
   /** Frees this number of bytes, or all that it has. */
   forget(bytes: number): void;
 }
-
-/** Parts of the heap limit for all indexes. Between them, the heap guard decides. */
-const shareMin = 1 / 16;
-const shareMax = 1 / 3;
-/** A small part of the index is forgotten in one step, so that the step is short. */
-const stepShare = 1 / 256;
-const stepBytesMax = 1024 * 1024;
 
 const texts: Readonly<Record<IndexKind, { readonly name: string; readonly effect: string }>> = {
   topics: { name: 'of topics', effect: 'Readers can get more events of these topics than eventsPerTopic says.' },
@@ -82,11 +76,12 @@ export class IndexCapacity {
 
   #look(): void {
     const heap = this.#parts.readHeap?.();
-    this.#stepBytes = Math.min(stepBytesMax, (heap?.limitBytes ?? Infinity) * stepShare);
-    if (heap !== undefined && this.#bytes > heap.limitBytes * shareMin) {
+    // Only a small part is forgotten at a time, so that each step is short.
+    this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
+    if (heap !== undefined && this.#bytes > shareOfHeap('streamIndexesUnderPressure', heap.limitBytes)) {
       const isNear = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearShare;
       // More than has come, so that the indexes shrink when the rest of the process grows.
-      if (isNear || this.#bytes > heap.limitBytes * shareMax) this.#free(2 * this.#stepBytes);
+      if (isNear || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) this.#free(2 * this.#stepBytes);
     }
     this.#lookAtBytes = this.#bytes + this.#stepBytes;
   }

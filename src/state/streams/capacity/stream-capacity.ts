@@ -1,8 +1,9 @@
-import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
+import { findHeapShares } from '../../../cluster/access/heap-guard.js';
 import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-size.js';
 import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
+import { nearShare } from '../../../base/heap-table.js';
 import type { StreamDefinition } from '../api.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { countPlaceBytes } from '../stream-directory.js';

@@ -2,11 +2,9 @@ import { weighPatterns } from '../../../cluster/access/pattern-size.js';
 import { ClusterError } from '../../../base/errors.js';
 import { listPartitions } from '../../../base/partition.js';
 import { findTenant } from '../../../base/tenant-names.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StreamDefinition } from '../api.js';
 import type { StreamDirectory } from '../stream-directory.js';
-
-/** The part of the heap limit for the patterns of one tenant's streams. */
-const tenantShare = 1 / 16;
 
 const weights = new WeakMap<StreamDefinition, number>();
 
@@ -35,8 +33,9 @@ export function checkTenantCapacity(
   for (const other of directory.names()) {
     if (!own.includes(other) && findTenant(other) === tenant) bytes += weighStream(directory, other);
   }
-  if (bytes <= limitBytes * tenantShare) return;
-  const [most, needed] = [limitBytes * tenantShare, bytes].map((one) => Math.round(one / 1000));
+  const bytesMax = shareOfHeap('tenantPatterns', limitBytes);
+  if (bytes <= bytesMax) return;
+  const [most, needed] = [bytesMax, bytes].map((one) => Math.round(one / 1000));
   const text = `topics: the patterns of the streams of a tenant may take ${most} kB of the heap, and would take ${needed} kB`;
   throw new ClusterError('too-large', `${text}: use wildcards for alternatives, or remove streams`, { ran: false });
 }

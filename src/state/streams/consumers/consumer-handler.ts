@@ -1,9 +1,9 @@
 import type { ClusterError } from '../../../base/errors.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { findAccountValueHeapMax } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
 import { isThenable } from '../../../base/thenable.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { HandledEvent, HandleOptions, StreamEvent } from '../api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import { messagingAttributes } from '../../../io/metrics/tracing.js';
@@ -82,7 +82,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   ) {
     this.#handle = isBuiltIn ? handle : inContext(handle, request, parts);
     this.#onError = onError;
-    this.#heapBytesMax = findAccountValueHeapMax(parts.heapLimitBytes ?? 0);
+    this.#heapBytesMax = shareOfHeap('consumerHandlers', parts.heapLimitBytes ?? 0);
     this.#bus = parts.bus;
     this.#logger = parts.logger;
     this.#fields = { stream: request.stream, consumer: request.consumer };

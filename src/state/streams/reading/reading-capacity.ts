@@ -1,14 +1,15 @@
 import type { Clock } from '../../../base/clock.js';
 import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { countBytes, pieceBytes } from './cut-batches.js';
 import type { EventReader } from './event-reader.js';
 
 /** The stored bytes that are decoded in one turn, in which their values are often encoded again too. A larger record is decoded in slices. */
 export const turnBytes = 65_536;
-/** The stored bytes of the pieces that all readers hold, as a part of the heap limit. Empty objects then take an eighth of it. */
-const heldShare = 1 / 512;
+/** The heap that one stored byte takes after decoding, if it is an empty object. */
+const decodedFactor = 64;
 
 /**
  * Keeps the readings of one node from decoding together. A value reaches its reader in the turn in which its decoding ends, and is counted or
@@ -23,7 +24,7 @@ export class ReadingCapacity {
   constructor(clock: Clock, heapLimitBytes: number) {
     this.#budget = new TurnBudget(clock, turnBytes);
     this.#large = new SliceQueue(clock);
-    this.#heldBytesMax = heapLimitBytes * heldShare;
+    this.#heldBytesMax = shareOfHeap('streamReaders', heapLimitBytes) / decodedFactor;
   }
 
   get isTight(): boolean {

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { type HeapRow, heapTable, nearShare, shareOfHeap, urgentShare } from '../../src/base/heap-table.js';
+
+const rows: Readonly<Record<string, HeapRow>> = heapTable;
+const sharesOf = (group: string): number[] =>
+  Object.values(rows).flatMap((row) => ('group' in row && row.group === group ? [row.share] : []));
+const sumOf = (group: string): number => sharesOf(group).reduce((sum, share) => sum + share, 0);
+
+describe('the table of the heap', () => {
+  it('keeps the resident shares below the first step of the guard, with space for any one burst', () => {
+    assert.ok(sumOf('resident') < nearShare);
+    assert.ok(sumOf('resident') + Math.max(...sharesOf('burst')) < urgentShare);
+  });
+
+  it('lets a new burst have only what another one gives up', () => {
+    assert.ok(sumOf('burst') <= 11 / 8);
+  });
+
+  it('lets no part take more than half of the row that contains it', () => {
+    for (const [name, row] of Object.entries(rows)) {
+      if ('within' in row) assert.ok(2 * row.share <= (rows[row.within]?.share ?? 0), name);
+    }
+  });
+
+  it('keeps a share within its bounds, also for a heap of unknown size', () => {
+    const mebibytes = [0, 1024, Infinity].map((heap) => shareOfHeap('historyUnflushed', heap * 2 ** 20) / 2 ** 20);
+    assert.deepEqual(mebibytes, [4, 64, 256]);
+    assert.equal(shareOfHeap('compiledRules', Infinity), Infinity);
+  });
+});
