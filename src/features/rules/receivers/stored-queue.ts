@@ -127,8 +127,8 @@ export class StoredQueue {
   constructor(deps: StoredQueueDeps) {
     const { placement, clock, kind, name } = deps;
     this.#deps = deps;
-    const tenant = findTenant(deps.name);
-    this.#ofTenant = tenant === undefined ? undefined : tenantWaitingOf(deps.clock, tenant).messages;
+    const tenant = findTenant(name);
+    this.#ofTenant = tenant === undefined ? undefined : tenantWaitingOf(clock, tenant).messages;
     this.#timer = new Timer(clock, () => this.#sendDue());
     const role = this.#createRole();
     this.#role =
@@ -137,7 +137,7 @@ export class StoredQueue {
         : { placed: placement.join(role), call: (request) => placement.call({ role: role.name, ...request }) };
     // The mistakes of a tenant must not fail the operator's `status --check`.
     this.#removeCheck =
-      findTenant(name) === undefined ? deps.concerns?.addCheck(() => this.#findConcerns(kind), 'receiver') : undefined;
+      tenant === undefined ? deps.concerns?.addCheck(() => this.#findConcerns(kind), 'receiver') : undefined;
   }
 
   /** The state, if this node serves the queue now. */
