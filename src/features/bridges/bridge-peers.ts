@@ -7,6 +7,7 @@ import { CancelSource } from '../../base/cancel.js';
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
 import { normalizeTopic } from '../../base/topic.js';
+import { byMethod, findLacking } from '../../host/capabilities.js';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
 import { checkAppendOptions } from '../../state/streams/api/engine.js';
 import type { HostNode } from '../../host/host-node.js';
@@ -91,7 +92,7 @@ export class BridgePeers implements OtherBridges {
 
   /** Whether a node runs bridges of a release that knows no `EndState`. */
   get hasEarlierRelease(): boolean {
-    return this.#rpc.instances(peersContract.name).some(({ service }) => !('awaitPassing' in service.methods));
+    return findLacking(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
   }
 
   /** Returns what ends the offer. */

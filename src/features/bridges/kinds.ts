@@ -13,6 +13,7 @@ import { findRetentionLoss } from '../../state/streams/api/retention-loss.js';
 import { fields } from '../../config/kinds.js';
 import { readDocument as readFields } from '../../config/read.js';
 import { withoutUndefined } from '../../base/option-checks.js';
+import { findLacking } from '../../host/capabilities.js';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
@@ -81,11 +82,11 @@ function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: B
   const { copies = 1, strict = false } = queue;
   if ((copies === 1 && !strict) || !selectsNodes(document)) return;
   const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
-  const earlier = dataNodes.find(({ isCurrent }) => !isCurrent);
+  const [earlier] = findLacking(dataNodes, ({ isCurrent }) => isCurrent);
   if (earlier === undefined) return;
   throw new ClusterError(
     'invalid-options',
-    `nodes: a queue with two replicas or more can move to node ${earlier.name}, which has an earlier release; update it, or remove this field`,
+    `nodes: a queue with two replicas or more can move to node ${earlier}, which has an earlier release; update it, or remove this field`,
   );
 }
 

@@ -6,6 +6,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { follow } from '../../host/operations/ask-nodes.js';
 import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having } from '../../config/kinds.js';
+import { byMethod, findLacking } from '../../host/capabilities.js';
 import { defineCommand, defineGroup, type Work } from '../../host/commands/command.js';
 import { anyText, flag, optional, required, toggle, unchecked, whole } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
@@ -280,10 +281,10 @@ async function findRebalancer(
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[]> {
   const all = await instances();
-  const old = all.find(({ service }) => !('rebalance' in service.methods));
+  const [old] = findLacking(all, byMethod('rebalance'));
   const nodes = all.map(({ node }) => node).toSorted();
   if (old === undefined) return nodes.slice(0, 1);
-  const text = `node ${old.node} runs a release that cannot rebalance clients; upgrade all brokers first`;
+  const text = `node ${old} runs a release that cannot rebalance clients; upgrade all brokers first`;
   throw new ClusterError('incompatible', text, { ran: false });
 }
 

@@ -2,6 +2,7 @@ import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
 import { choice, data, duration } from '../../config/kinds.js';
 import { ClusterError, readField } from '../../base/errors.js';
+import { byTag, findCapable } from '../../host/capabilities.js';
 import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';
 import { defineWire, idempotent } from '../../host/operations/wire.js';
 import type { DeviceFilter, DeviceState } from './api.js';
@@ -33,7 +34,7 @@ export async function findForFilter(
 
 /** The nodes that know desired state; `undefined` if all do. Throws `incompatible` if none does. */
 export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
-  const able = instances.filter(({ tags }) => wantedTag in tags).map(({ node }) => node);
+  const able = findCapable(instances, byTag(wantedTag));
   if (able.length === instances.length) return undefined;
   if (able.length > 0) return able;
   throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');

@@ -2,6 +2,7 @@ import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { must } from '../../base/assert.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { checkFlag } from '../../base/option-checks.js';
+import { byTag, findCapable } from '../../host/capabilities.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { DeviceName } from './api.js';
 import { loadDevices } from './api/directory.js';
@@ -36,7 +37,7 @@ export async function findHistoryRemovers(
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[] | undefined> {
   if (readField(input, 'history') !== true) return undefined;
-  const able = (await instances()).filter(({ tags }) => historyTag in tags).map(({ node }) => node);
+  const able = findCapable(await instances(), byTag(historyTag));
   if (able.length > 0) return able;
   throw new ClusterError('incompatible', 'no node that keeps devices can delete a history: upgrade the nodes first');
 }

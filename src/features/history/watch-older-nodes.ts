@@ -1,4 +1,5 @@
 import type { Unlisten } from '../../base/listeners.js';
+import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { historyTag } from './api/history-tag.js';
@@ -6,10 +7,7 @@ import { historyTag } from './api/history-tag.js';
 /** The members whose release has no history. Their reports are recorded, but they tell it no command and no alarm. */
 export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[] {
   // A history starts before its node runs, and `node.rpc` throws until then.
-  return clusterParts.rpc
-    .instances(historyTag.service)
-    .flatMap(({ node, tags }) => (historyTag.name in tags ? [] : node))
-    .toSorted();
+  return findLacking(clusterParts.rpc.instances(historyTag.service), byTag(historyTag.name)).toSorted();
 }
 
 /** What a history lacks because of these nodes. */

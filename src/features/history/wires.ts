@@ -1,5 +1,6 @@
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { ClusterError } from '../../base/errors.js';
+import { byMethod, findCapable } from '../../host/capabilities.js';
 import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
 import type { DeviceName } from '../devices/api.js';
 import type {
@@ -94,7 +95,7 @@ export const historyContract = contractOf(
 /** For a method that nodes of an earlier release lack. */
 function onAbleNodes<W extends Wire>(wire: W): W {
   const findAble: Wire['findAble'] = async (_input, instances) => {
-    const able = (await instances()).flatMap(({ node, service }) => (wire.name in service.methods ? [node] : []));
+    const able = findCapable(await instances(), byMethod(wire.name));
     if (able.length > 0) return able;
     throw new ClusterError('incompatible', 'no node can correct a history: upgrade the nodes first', { ran: false });
   };

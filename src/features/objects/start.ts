@@ -1,4 +1,5 @@
 import type { ErrorOrigin } from '../../base/error-body.js';
+import { byHello, findLacking } from '../../host/capabilities.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { NodeObjects, type ObjectAddress } from './node-objects.js';
 import { ObjectWire } from './object-wire.js';
@@ -28,10 +29,8 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts, links, membership } = host.clusterParts;
-  const takesHeaders = (): boolean =>
-    membership
-      .members()
-      .every(({ name }) => links.findLink(name)?.peer.capabilities.has(objectHeadersCapability) !== false);
+  const readsHeaders = byHello(links, objectHeadersCapability, 'capable');
+  const takesHeaders = (): boolean => findLacking(membership.members(), readsHeaders).length === 0;
   const objects = new NodeObjects(
     {
       placement,

@@ -12,6 +12,7 @@ import { failure, type Finding, warnUnless, weakPointToFinding } from './finding
 import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
 import { compareVersions } from './version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
+import { byMethod, findCapable } from '../../host/capabilities.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 import { mergeWeakPoints } from '../../host/concerns.js';
 
@@ -189,12 +190,10 @@ async function orFailure(check: string, findings: Promise<Finding | readonly Fin
 
 /** Asks each member what one failure can lose. */
 async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
-  const able = (await guest.instances(operationsContract.name)).filter(
-    ({ service }) => 'weakPoints' in service.methods,
-  );
+  const able = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
   const silent: Finding[] = [];
   const lists = await Promise.all(
-    able.map(({ node }) =>
+    able.map((node) =>
       operate(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
         silent.push({ ...failure(`data of ${node}`, error, seeLog), result: 'warning' });
         return [];

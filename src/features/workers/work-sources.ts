@@ -12,6 +12,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { every } from '../../base/time/every.js';
 import { sleep } from '../../base/time/waiting.js';
 import { findTopicFault, parsePattern } from '../../base/topic.js';
+import { findLacking } from '../../host/capabilities.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import type { Delivery } from '../../state/streams/api.js';
@@ -236,7 +237,8 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
 /** Says whether another member has handled the event. Rejects if none has got it. */
 async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
-  const earlier = links.links().flatMap(({ peer }) => (peer.capabilities.has(groupOnlyCapability) ? [] : peer.name));
+  const peers = links.links().map(({ peer }) => peer);
+  const earlier = findLacking(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
   const { confirmed, missing } = await bus.bypass.passOn(event, id.name, earlier, passOnMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link.

@@ -1,5 +1,6 @@
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
 import { ClusterError, errorText } from '../../base/errors.js';
+import { byMethod, findCapable } from '../capabilities.js';
 import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.js';
 
 /** A node that has not answered. */
@@ -16,8 +17,8 @@ export interface NodeAnswers<Answer> {
 
 /** The nodes that have a service, or one method of it, sorted. */
 export function nodesOf(rpc: RpcApi, { name }: BuiltInService, method?: string): readonly string[] {
-  const instances = rpc.instances(name).filter((one) => method === undefined || method in one.service.methods);
-  return [...new Set(instances.map(({ node }) => node))].toSorted();
+  const nodes = findCapable(rpc.instances(name), method === undefined ? () => true : byMethod(method));
+  return [...new Set(nodes)].toSorted();
 }
 
 /** Throws `not-found` at once where a call would wait for the service to appear. */

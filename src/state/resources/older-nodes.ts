@@ -1,4 +1,5 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
+import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { resourceService } from './api/resource-changes.js';
@@ -10,7 +11,7 @@ export const tenantsTag = 'knows-tenants';
 
 /** The nodes that take the names and topics of tenants for ordinary ones. */
 export function findNodesWithoutTenants(rpc: Pick<RpcApi, 'instances'>): readonly string[] {
-  return rpc.instances(resourceService.name).flatMap(({ node, tags }) => (tenantsTag in tags ? [] : node));
+  return findLacking(rpc.instances(resourceService.name), byTag(tenantsTag));
 }
 
 /** No tenant is applied beside such a node, but one can join later. */

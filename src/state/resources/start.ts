@@ -40,6 +40,7 @@ import { boolean, fields, list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { findYamlLimits } from '../../config/yaml-limits.js';
 import type { Field } from '../../config/field.js';
+import { byTag, findLacking } from '../../host/capabilities.js';
 import { resourceMetrics } from './resource-metrics.js';
 import { refuseDeleted, warnOfData } from './tenants/deleted-tenants.js';
 import { NodeTenants } from './tenants/node-tenants.js';
@@ -85,7 +86,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     unique,
     findFields,
     allKeepGraces: () =>
-      !dataOwnersOf(node).isDiskLow() && node.rpc.instances(resourceContract).every(({ tags }) => gracesTag in tags),
+      !dataOwnersOf(node).isDiskLow() &&
+      findLacking(node.rpc.instances(resourceContract), byTag(gracesTag)).length === 0,
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
     dataKeys,

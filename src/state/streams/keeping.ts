@@ -3,6 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { Partition } from '../../base/partition.js';
+import { findLacking } from '../../host/capabilities.js';
 import type { Copies, CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 
@@ -141,14 +142,14 @@ export function findUsualCopies(
   own: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],
 ): Copies | undefined {
-  if (!others.every(({ isCurrent }) => isCurrent)) return undefined;
+  if (findLacking(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
   return findCommonCopies((own === undefined ? others : [own]).map(({ copies }) => copies));
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
 export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
-  const old = nodes.find(({ isCurrent }) => !isCurrent);
+  const [old] = findLacking(nodes, ({ isCurrent }) => isCurrent);
   if (old === undefined) return;
-  const text = `copies and strict of stream ${stream} cannot change while node ${old.name} has an earlier release: update it`;
+  const text = `copies and strict of stream ${stream} cannot change while node ${old} has an earlier release: update it`;
   throw new ClusterError('incompatible', text);
 }

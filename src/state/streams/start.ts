@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.js';
+import { byHello, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf, copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -136,8 +137,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
 }
 
 function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
-  const names = membership.members().map(({ name }) => name);
-  return names.find((name) => links.findLink(name)?.peer.capabilities.has(partitionsCapability) === false);
+  return findLacking(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
 }
 
 interface StreamParts {

@@ -1,6 +1,7 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findRandom } from '../../../base/random.js';
+import { byMethod, findCapable, findLacking } from '../../../host/capabilities.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';
@@ -126,8 +127,7 @@ export class Holders {
 
   /** The nodes that keep device records and do not know desired state. */
   listWithoutWishes(): readonly string[] {
-    const able = new Set(this.#nodesWith('refreshWishes'));
-    return this.#nodesWith('has').filter((node) => !able.has(node));
+    return findLacking(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
   }
 
   /** Says whether a node keeps a device although another client wants it. */
@@ -206,9 +206,6 @@ export class Holders {
 
   /** Nodes of earlier releases lack some methods. */
   #nodesWith(method: keyof typeof holderContract.methods): readonly string[] {
-    return this.#node.rpc
-      .instances(holderContract.name)
-      .filter(({ service }) => method in service.methods)
-      .map(({ node }) => node);
+    return findCapable(this.#node.rpc.instances(holderContract.name), byMethod(method));
   }
 }

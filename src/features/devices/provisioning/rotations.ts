@@ -1,6 +1,7 @@
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { ClusterError } from '../../../base/errors.js';
+import { findLacking } from '../../../host/capabilities.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import { toName } from '../directory/device-name.js';
@@ -50,7 +51,7 @@ function check({ rpc }: HostNode, secret: string): void {
   }
   // Such a node would refuse the old secret at once, and never end its connections.
   const able = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
-  const older = rpc.instances(holderContract.name).flatMap(({ node }) => (able.has(node) ? [] : node));
+  const older = findLacking(rpc.instances(holderContract.name), ({ node }) => able.has(node));
   if (older.length === 0) return;
   throw new ClusterError('incompatible', `these nodes know no overlap: ${older.join(', ')}; upgrade them first`);
 }

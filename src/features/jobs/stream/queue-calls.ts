@@ -3,6 +3,7 @@ import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { hashText } from '../../../base/hash.js';
+import { byHello, findLacking } from '../../../host/capabilities.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { folderCapability, jobStreamsCapability } from '../../../host/member-traits.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
@@ -60,10 +61,9 @@ export class QueueCalls {
     const others = membership.members().filter(({ name, epoch, status }) => {
       return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
     });
-    const earlier = others
-      .map(({ name }) => links.findLink(name)?.peer.capabilities)
-      .filter((capabilities) => capabilities?.has(jobStreamsCapability) !== true);
-    if (earlier.some((capabilities) => capabilities?.has(folderCapability) === false)) this.#earlierAtMs = nowMs;
+    const earlier = findLacking(others, byHello(links, jobStreamsCapability, 'lacking'));
+    const mayStore = byHello(links, folderCapability, 'capable');
+    if (earlier.some((name) => !mayStore({ name }))) this.#earlierAtMs = nowMs;
     return (earlier.length > 0 || nowMs < this.#earlierAtMs + restartMs) && this.listServers().length > 0;
   }
 

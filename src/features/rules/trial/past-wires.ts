@@ -1,6 +1,7 @@
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
+import { byMethod, findCapable } from '../../../host/capabilities.js';
 import { defineWire } from '../../../host/operations/wire.js';
 import { rulesService } from '../cluster/service-name.js';
 import type { PastRequest, PastResult } from './past-answers.js';
@@ -25,8 +26,11 @@ export function toTimeout({ deadlineMs = usualDeadlineMs }: Pick<PastRequest, 'd
   return { timeoutMs: deadlineMs + answerMs };
 }
 
-async function findAble(_input: unknown, instances: () => Promise<readonly ServiceInstance[]>): Promise<string[]> {
-  const able = (await instances()).filter(({ service }) => 'tryHistory' in service.methods).map(({ node }) => node);
+async function findAble(
+  _input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[]> {
+  const able = findCapable(await instances(), byMethod('tryHistory'));
   if (able.length > 0) return able;
   throw new ClusterError('incompatible', 'no node can run a rule over the history yet: upgrade the nodes first', {
     ran: false,

@@ -3,6 +3,7 @@ import { call } from '../../../cluster/rpc/contract.js';
 import { isRecord } from '../../../config/faults.js';
 import { map, text } from '../../../config/kinds.js';
 import { ClusterError, readField } from '../../../base/errors.js';
+import { byMethod, byTag, findCapable, findLacking } from '../../../host/capabilities.js';
 import { ask } from '../../../host/operations/ask-nodes.js';
 import { optional } from '../../../host/operations/inputs.js';
 import type { Asker, OperationRequest } from '../../../host/operations/operation-request.js';
@@ -49,7 +50,7 @@ export function readCommitOptions(input: unknown): CommitOptions {
 export async function findAbleToCommit(input: unknown, instances: Instances): Promise<readonly string[] | undefined> {
   if (Object.keys(readCommitOptions(input)).length === 0) return undefined;
   const all = await instances();
-  if (all.length > 0 && all.every(({ tags }) => gracesTag in tags)) return all.map(({ node }) => node);
+  if (all.length > 0 && findLacking(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
     ran: false,
   });
@@ -96,17 +97,12 @@ export const diff = {
 export const test = {
   ...defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>()),
   findAble: async (_sources: unknown, instances: Instances): Promise<readonly string[]> =>
-    requireNodes(await instances(), ({ service }) => 'test' in service.methods, 'test a connection'),
+    requireNodes(findCapable(await instances(), byMethod('test')), 'test a connection'),
 };
 
 type Instances = () => Promise<readonly ServiceInstance[]>;
 
-function requireNodes(
-  all: readonly ServiceInstance[],
-  isAble: (one: ServiceInstance) => boolean,
-  deed: string,
-): string[] {
-  const able = all.filter(isAble).map(({ node }) => node);
+function requireNodes(able: readonly string[], deed: string): readonly string[] {
   if (able.length > 0) return able;
   throw new ClusterError('incompatible', `no node can ${deed} yet: upgrade the nodes first`, { ran: false });
 }
@@ -120,8 +116,8 @@ async function findAbleToApply(
   if (able !== undefined) return able;
   if (sources.every(({ before }) => before === undefined)) return findAble(sources, instances);
   const all = await instances();
-  if (all.every(({ tags }) => beforeTag in tags)) return undefined;
-  return requireNodes(all, ({ tags }) => beforeTag in tags, 'check that a resource is unchanged');
+  if (findLacking(all, byTag(beforeTag)).length === 0) return undefined;
+  return requireNodes(findCapable(all, byTag(beforeTag)), 'check that a resource is unchanged');
 }
 
 /** An older node would store a placeholder as the secret itself, and send it to the server. */
@@ -131,7 +127,7 @@ async function findAble(
 ): Promise<readonly string[] | undefined> {
   if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
   const all = await instances();
-  const able = all.filter(({ tags }) => variablesTag in tags).map(({ node }) => node);
+  const able = findCapable(all, byTag(variablesTag));
   if (able.length === all.length) return undefined;
   const secret = await (await import('./variable-secrets.js')).findVariableSecret(sources);
   if (secret === undefined) return undefined;

@@ -2,6 +2,7 @@ import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { AuditEntry } from '../../../host/audit-store.js';
+import { byMethod, findLacking } from '../../../host/capabilities.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
 import type { Rows } from '../../../host/operations/paging.js';
 import type { QuotaUse } from '../../../host/tenant-part.js';
@@ -91,7 +92,7 @@ export const tenantWires = {
 
 /** The nodes that would let a suspended tenant in, and would keep the data of a removed one. */
 export function findOlderNodes(instances: readonly ServiceInstance[]): readonly string[] {
-  return instances.flatMap((one) => (tenantWires.search.name in one.service.methods ? [] : one.node));
+  return findLacking(instances, byMethod(tenantWires.search.name));
 }
 
 async function findAble(

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { byHello, byMethod, byTag, findCapable, findLacking } from '../../src/host/capabilities.js';
+
+describe('capabilities of members', () => {
+  it('counts a tag with an empty value', () => {
+    const instances: readonly { node: string; tags: Record<string, string> }[] = [
+      { node: 'c', tags: {} },
+      { node: 'b', tags: { graces: '' } },
+      { node: 'a', tags: { other: 'yes' } },
+    ];
+    assert.deepEqual(findLacking(instances, byTag('graces')), ['c', 'a']);
+    assert.deepEqual(findCapable(instances, byTag('graces')), ['b']);
+  });
+
+  it('finds no lacking node if all instances have a method', () => {
+    const instances = [
+      { node: 'a', service: { methods: { get: {} } } },
+      { node: 'b', service: { methods: { get: {}, test: {} } } },
+    ];
+    assert.deepEqual(findLacking(instances, byMethod('get')), []);
+    assert.deepEqual(findLacking(instances, byMethod('test')), ['a']);
+  });
+
+  it('judges a member without a link as the caller says', () => {
+    const linked = new Map([
+      ['new', { peer: { capabilities: new Set(['partitions']) } }],
+      ['old', { peer: { capabilities: new Set<string>() } }],
+    ]);
+    const links = { findLink: (name: string) => linked.get(name) };
+    const members = [{ name: 'new' }, { name: 'old' }, { name: 'joining' }];
+    assert.deepEqual(findLacking(members, byHello(links, 'partitions', 'capable')), ['old']);
+    assert.deepEqual(findLacking(members, byHello(links, 'partitions', 'lacking')), ['old', 'joining']);
+  });
+});
