@@ -438,7 +438,7 @@ export {
   type StockClient,
   type StockOptions,
   type StockServer,
-} from './node/deprecated-names.js';
+} from './node/legacy-names.js';
 
 // For extenders.
 export type { Address } from './base/address.js';

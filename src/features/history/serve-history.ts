@@ -4,7 +4,7 @@ import { hasDirectory } from '../devices/api/device-facts.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { HistoryStores } from './history-store.js';
 import { HistoryAnswers } from './query/history-answers.js';
-import { findOlderNodes, olderNodesToText, watchOlderNodes } from './watch-older-nodes.js';
+import { findOlderNodes, olderNodesToText, watchOlderNodes } from './legacy-nodes.js';
 import { historyContract } from './wires.js';
 
 /** Lets the cluster ask this node about its histories, until `stop` of the result. */

@@ -1,5 +1,5 @@
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { askCondition } from './ask-condition.js';
+import { askCondition } from './legacy-condition.js';
 import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 
 /** What a drain waits for. */

@@ -1,4 +1,4 @@
-import { historyTag } from '../../features/history/api/history-tag.js';
+import { historyTag } from '../../features/history/api/legacy-tag.js';
 import { defineFeature } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.js';

@@ -20,7 +20,7 @@ import { noteOpening } from '../../host/readiness.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { awaitNewest, collectReports, findFailures, reportHere, type ReportSources } from './node-reports.js';
-import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './older-nodes.js';
+import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './legacy-nodes.js';
 import { resourceContract } from './operations.js';
 import {
   authorHeader,

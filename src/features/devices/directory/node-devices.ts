@@ -65,7 +65,7 @@ import { DeviceWatch } from './device-watch.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
 import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
-import { followOldNodes } from './follow-old-nodes.js';
+import { followOldNodes } from './legacy-presence.js';
 import { GatewayHost } from './gateway-host.js';
 import { type RecordIndex, tokenSecret } from './record-index.js';
 import { fullText, Registrations } from './registrations.js';

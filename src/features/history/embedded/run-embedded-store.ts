@@ -18,7 +18,7 @@ import { readHeadrooms } from './read-headrooms.js';
 import { createStoreMetrics } from './store-metrics.js';
 import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
-import { watchOlderNodes } from './watch-older-nodes.js';
+import { watchOlderNodes } from './legacy-leaders.js';
 
 /** An embedded history on this node. */
 export interface RunningEmbeddedStore {

@@ -3,7 +3,7 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
-import { askCondition } from '../ask-condition.js';
+import { askCondition } from '../legacy-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
 import { operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';

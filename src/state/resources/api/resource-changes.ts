@@ -129,7 +129,7 @@ async function findAble(
   const all = await instances();
   const able = findCapable(all, byTag(variablesTag));
   if (able.length === all.length) return undefined;
-  const secret = await (await import('./variable-secrets.js')).findVariableSecret(sources);
+  const secret = await (await import('./legacy-secrets.js')).findVariableSecret(sources);
   if (secret === undefined) return undefined;
   if (able.length > 0) return able;
   const todo = 'upgrade the nodes first, or give the secret by !file';

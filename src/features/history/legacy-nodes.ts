@@ -2,7 +2,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { historyTag } from './api/history-tag.js';
+import { historyTag } from './api/legacy-tag.js';
 
 /** The members whose release has no history. Their reports are recorded, but they tell it no command and no alarm. */
 export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[] {
