@@ -1,9 +1,9 @@
 import { findOwnEvent, toClusterPatterns, toOwnAnswer, toPublishedTopic } from '../cluster/access/tenant-bus.js';
 import type { BusEvent, Receipt } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { historyTag } from '../features/devices/remove-device.js';
+import { historyTag } from '../features/devices/legacy-routing.js';
 import { type TenantCall, unchanged } from '../host/operations/tenant-call.js';
-import { gracesTag, variablesTag } from '../state/resources/api/resource-changes.js';
+import { gracesTag, variablesTag } from '../state/resources/api/legacy-routing.js';
 import type { GuestInterest, GuestMessage } from './guests/guest-contract.js';
 
 const toMessage = (message: GuestMessage, tenant: string): GuestMessage => ({

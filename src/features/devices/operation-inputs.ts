@@ -1,12 +1,10 @@
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
 import { choice, data, duration } from '../../config/kinds.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { byTag, findCapable } from '../../host/capabilities.js';
 import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';
 import { defineWire, idempotent } from '../../host/operations/wire.js';
 import type { DeviceFilter, DeviceState } from './api.js';
 import type { Scoped } from './caller-scope.js';
+import { findForFilter } from './legacy-routing.js';
 
 /** The service that has the methods of the operations. */
 export const service = {
@@ -15,30 +13,11 @@ export const service = {
   absent: { code: 'not-found', text: 'no node keeps devices: start one with --mqtt or with a listener' },
 } as const;
 
-/** The tag of a service whose node knows desired state. */
-export const wantedTag = 'wanted-state';
-
 /** The method that counts devices. */
 export const count = {
   ...defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
   findAble: findForFilter,
 };
-
-/** `findAble` of a method that takes a filter. */
-export async function findForFilter(
-  input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[] | undefined> {
-  return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
-}
-
-/** The nodes that know desired state; `undefined` if all do. Throws `incompatible` if none does. */
-export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
-  const able = findCapable(instances, byTag(wantedTag));
-  if (able.length === instances.length) return undefined;
-  if (able.length > 0) return able;
-  throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');
-}
 
 /** The flag that chooses devices by their desired state. */
 export const wanted = flag(

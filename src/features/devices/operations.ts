@@ -48,7 +48,6 @@ import {
   commandFields,
   count,
   filter,
-  findForFilter,
   labels,
   product,
   service,
@@ -57,9 +56,9 @@ import {
 } from './operation-inputs.js';
 import { wantedOperations } from './wanted/wanted-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
-import { findHistoryRemovers } from './remove-device.js';
 import { escapeControls } from '../../base/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
+import { findForFilter, findHistoryRemovers } from './legacy-routing.js';
 import {
   deviceOfTenant,
   findOwnRow,

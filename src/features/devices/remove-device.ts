@@ -1,16 +1,11 @@
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { must } from '../../base/assert.js';
-import { ClusterError, readField } from '../../base/errors.js';
+import { readField } from '../../base/errors.js';
 import { checkFlag } from '../../base/option-checks.js';
-import { byTag, findCapable } from '../../host/capabilities.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { DeviceName } from './api.js';
 import { loadDevices } from './api/directory.js';
 import { type RecordedHistory, recordedHistory } from './api/recorded-history.js';
 import { toName } from './directory/device-name.js';
-
-/** The tag of a service whose node can delete the history of a device. */
-export const historyTag = 'removes-history';
 
 /** `devices.remove`. */
 export async function removeDevice(host: FeatureHost, device: DeviceName, options?: object): Promise<boolean> {
@@ -29,15 +24,4 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
 /** What the feature `history` adds. It is loaded at the first use. */
 export async function loadRecorded(host: FeatureHost): Promise<RecordedHistory> {
   return must((await host.loadExtensions(recordedHistory))[0], 'the feature history');
-}
-
-/** An older node would remove the device, and keep its history without a word. */
-export async function findHistoryRemovers(
-  input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[] | undefined> {
-  if (readField(input, 'history') !== true) return undefined;
-  const able = findCapable(await instances(), byTag(historyTag));
-  if (able.length > 0) return able;
-  throw new ClusterError('incompatible', 'no node that keeps devices can delete a history: upgrade the nodes first');
 }

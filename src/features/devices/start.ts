@@ -16,7 +16,7 @@ import { dataKeysOf } from '../../host/node-data-keys.js';
 import { checkUsable } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
 import { usageOf } from '../../host/node-usage.js';
-import { historyTag, loadRecorded, removeDevice } from './remove-device.js';
+import { loadRecorded, removeDevice } from './remove-device.js';
 import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
@@ -33,10 +33,10 @@ import { findAddress } from '../../base/address.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { deviceListenersOf } from './api/device-listeners.js';
 import type { NodeListeners } from './fleet-operations.js';
-import { wantedTag } from './operation-inputs.js';
 import { wishRole } from './wanted/wanted-gate.js';
 import { deviceMetrics } from './device-metrics.js';
 import { uptimeOf } from './api/uptime.js';
+import { historyTag, wantedTag } from './legacy-routing.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {

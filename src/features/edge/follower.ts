@@ -2,15 +2,10 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Backoff } from '../../base/time/backoff.js';
 import { retryPauseMs } from '../../base/time/retry.js';
-import {
-  type ChunkSource,
-  type Life,
-  type LocalStreams,
-  oneLife,
-  type Transfer,
-} from '../../state/streams/api/engine.js';
+import { type ChunkSource, type LocalStreams, oneLife, type Transfer } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
-import { aheadError, findPosition, lifeAt, readTransfers, skipTo } from './life-transfers.js';
+import { agreeOnLives } from './legacy-position.js';
+import { aheadError, findPosition, lifeAt, readTransfers } from './life-transfers.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** A stream that another one collects. */
@@ -118,7 +113,7 @@ export class Follower {
     const { log, next, lives = oneLife(log) } = found;
     const life = lifeAt(lives, next).id;
     if (this.#ahead?.life === life) throw this.#ahead.error;
-    await this.#agreeOnLives(found);
+    await agreeOnLives(this.#parts, found);
     const from = await findPosition(lives, (id) => local.transferPosition(target, id));
     if (from > next) await this.#refuseAhead(life, from);
     if (this.#isStopped) return;
@@ -143,29 +138,6 @@ export class Follower {
       this.#stoppage.end();
       this.#say(transfer.next);
     }
-  }
-
-  /**
-   * An earlier release counts the records of all lives under the id of the log. That position is taken over once, and is out of date from then on.
-   * The stream remembers this as an origin without records.
-   */
-  async #agreeOnLives({ log, next, lives }: FoundLog): Promise<void> {
-    const { source, target, local } = this.#parts;
-    const mark = `${log} by lives`;
-    const isByLives = (await local.transferPosition(target, mark)) > 1;
-    if (lives === undefined && isByLives) {
-      const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
-      throw new ClusterError('incompatible', text);
-    }
-    if (lives === undefined || isByLives) return;
-    const position = await local.transferPosition(target, log);
-    if (position > 1 && position <= next) await this.#adopt(lives, position);
-    await local.transfer(target, skipTo(mark, 2));
-  }
-
-  async #adopt(lives: readonly Life[], position: number): Promise<void> {
-    const { target, local } = this.#parts;
-    await local.transfer(target, skipTo(lifeAt(lives, position - 1).id, position));
   }
 
   async #refuseAhead(life: string, position: number): Promise<never> {

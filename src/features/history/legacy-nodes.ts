@@ -1,3 +1,4 @@
+/** For nodes up to release 23bcc59, which have no history. */
 import type { Unlisten } from '../../base/listeners.js';
 import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';

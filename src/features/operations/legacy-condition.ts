@@ -1,3 +1,4 @@
+/** For nodes of release 0.2.0, which misjudge the replicas of partitions. */
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';

@@ -1,3 +1,4 @@
+/** For nodes up to release 23bcc59, which know no tenants. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';

@@ -22,15 +22,7 @@ import type { RunningResources } from './node-resources.js';
 import { awaitNewest, collectReports, findFailures, reportHere, type ReportSources } from './node-reports.js';
 import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './legacy-nodes.js';
 import { resourceContract } from './operations.js';
-import {
-  authorHeader,
-  beforeTag,
-  gracesTag,
-  readCommitOptions,
-  resourceService,
-  toIds,
-  variablesTag,
-} from './api/resource-changes.js';
+import { authorHeader, readCommitOptions, resourceService, toIds } from './api/resource-changes.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
@@ -51,6 +43,7 @@ import { hostOf } from '../../host/host-of.js';
 import { isIsolated } from '../../host/isolated.js';
 import { followGraces } from './follow-graces.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
+import { beforeTag, gracesTag, variablesTag } from './api/legacy-routing.js';
 
 /** The options of the node that resources read. */
 export interface ResourcesHostOptions {

@@ -1,16 +1,12 @@
-import { AbortListener } from '../../../base/abort-listener.js';
-import { CancelSource } from '../../../base/cancel.js';
-import { commandTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { Claim } from '../machine/presence.js';
 import type { DeviceCommandOutcome } from '../api.js';
-import { callErrorToOutcome, failure, gatewayErrorToOutcome, isUnreachable } from './command-outcome.js';
+import { callErrorToOutcome, failure, isUnreachable } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
-import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Holders } from './holders.js';
-import { notedHeader } from './note-command.js';
 import type { DirectoryContext } from './directory-context.js';
+import { requestOnBus } from './legacy-commands.js';
 
 /** Brings a command to the node that has its device. It tries another node only if the command surely was not sent. Nothing here rejects. */
 export class CommandSender {
@@ -65,25 +61,8 @@ export class CommandSender {
     return undefined;
   }
 
-  async #request(name: string, order: Order, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
-    const { input, timeoutMs, wait } = order;
-    const cancel = new CancelSource();
-    const abort = signal && new AbortListener(signal);
-    abort?.start(() => cancel.cancel());
-    try {
-      const topic = commandTopic(nameToRef(name), order.name);
-      if (!this.#holders.hasOldResponder(topic)) return failure('offline', `no node has device ${name}`);
-      const headers = this.#context.notes.isOn ? { wait, [notedHeader]: '' } : { wait };
-      const { value } = await this.#context.bus.request(topic, input, { timeoutMs, cancel, headers });
-      return wait === 'sent' ? { status: 'sent' } : { status: 'replied', output: value };
-    } catch (error) {
-      const outcome = gatewayErrorToOutcome(error);
-      if (outcome.status !== 'failed') return outcome;
-      // A request that times out does not show whether any node had the device.
-      return outcome.reason === 'no-answer' ? failure('unknown-answer', outcome.message) : outcome;
-    } finally {
-      abort?.stop();
-    }
+  #request(name: string, order: Order, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+    return requestOnBus({ context: this.#context, holders: this.#holders }, name, order, signal);
   }
 }
 

@@ -12,7 +12,8 @@ import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { callInScope, inScope, type Scoped } from '../caller-scope.js';
 import { wishToLine } from '../commands/device-lines.js';
-import { count, findWithWanted, service } from '../operation-inputs.js';
+import { findWithWanted } from '../legacy-routing.js';
+import { count, service } from '../operation-inputs.js';
 import { toClusterScope } from '../tenant-calls.js';
 
 type Wanting = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };

@@ -1,3 +1,4 @@
+/** For nodes of release 98126cf8, which can lead a history but cannot rewrite it. */
 import type { FeatureHost } from '../../../host/feature.js';
 import { leaderContract } from './leader-contract.js';
 import { dayMs } from './machine/manifest.js';

@@ -1,4 +1,3 @@
-import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
@@ -7,6 +6,7 @@ import { askCondition } from '../legacy-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
 import { operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
+import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.js';
 
 const stopMaxMs = 120_000;
 const lookEveryMs = 3000;
@@ -81,32 +81,9 @@ async function requestDrain(work: GuestWork, name: string, waitMs: number): Prom
   const untilMs = clock.now() + waitMs;
   const leftMs = (): number => untilMs - clock.now();
   const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name, leftMs));
-  if (waitsHere) await awaitSafeStop(work, name, leftMs);
+  if (waitsHere) await awaitSafeStop(work, name, leftMs, () => describeWait(work.guest, name));
   const request = { waitMs: waitsHere ? 0 : waitMs };
   await operate(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
-}
-
-/** A busy node is asked again. With a login that may not list streams, the node makes its own checks. */
-async function misjudgesPartitions({ guest, pause }: GuestWork, name: string, leftMs: () => number): Promise<boolean> {
-  for (;;) {
-    try {
-      return (await askCondition(guest, name, singleAttempt)).isCorrected;
-    } catch (error) {
-      if (readField(error, 'code') === 'unauthorized') return false;
-      if (leftMs() <= 0) throw error;
-    }
-    await pause(checkEveryMs);
-  }
-}
-
-/** Makes the checks of a drain for a node of 0.2.0, whose own checks never pass in a cluster with partitions. */
-async function awaitSafeStop({ guest, pause, terminal }: GuestWork, name: string, leftMs: () => number): Promise<void> {
-  // Only a node can claim the next turn, so two such commands could pass their checks at the same moment.
-  terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
-  for (let reasons = await describeWait(guest, name); reasons !== ''; reasons = await describeWait(guest, name)) {
-    if (leftMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
-    await pause(checkEveryMs);
-  }
 }
 
 /** Settles like `drained`. Until then it says what the node waits for, whenever that changes. */

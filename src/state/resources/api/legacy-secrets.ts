@@ -1,3 +1,4 @@
+/** For nodes up to release 23bcc59, which read no variables in secrets. */
 import { isRecord } from '../../../config/faults.js';
 import { isPlainSecret } from '../../../config/secret-text.js';
 import { simplify } from '../../../config/similar-names.js';

@@ -1,0 +1,26 @@
+/** For nodes up to release 0.2.0, which lack the method `figures`. */
+import type { RpcApi } from '../../cluster/rpc/api.js';
+import { ask } from '../../host/operations/ask-nodes.js';
+import { nodeWires } from '../../node/operations.js';
+import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
+
+const olderConsumers = 'scalebus_consumer_waiting';
+
+/** A node of an earlier release has the same numbers in its summary, but it adds up all states of a bridge, and counts its queue as a consumer. */
+export async function askOlder(rpc: RpcApi, node: string, timeoutMs: number): Promise<NodeFigures | undefined> {
+  const query = { rowsMax: 1, metrics: Object.values({ ...figureMetrics, consumers: olderConsumers }) };
+  const { totals } = await ask(rpc, nodeWires.stats, query, { node, timeoutMs });
+  if (totals === undefined) return undefined;
+  const read = (name: string): number => totals.metrics[name] ?? 0;
+  const hasBridges = read(figureMetrics.bridges) > 0;
+  return {
+    upMs: totals.process?.upMs ?? totals.nowMs,
+    devices: read(figureMetrics.devices),
+    connections: read(figureMetrics.connections),
+    reports: read(`${figureMetrics.reports}:published`),
+    alarms: read(figureMetrics.alarms),
+    bridges: hasBridges ? undefined : 0,
+    consumers: hasBridges && read(olderConsumers) > 0 ? undefined : read(olderConsumers),
+    edges: read(figureMetrics.edges),
+  };
+}

@@ -1,0 +1,38 @@
+/** For nodes of release 2ec91f2, which take a command only as a request on the bus. */
+import { AbortListener } from '../../../base/abort-listener.js';
+import { CancelSource } from '../../../base/cancel.js';
+import { commandTopic } from '../api/device-topic.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import { failure, gatewayErrorToOutcome } from './command-outcome.js';
+import { nameToRef } from './device-name.js';
+import type { Order } from './device-record.js';
+import type { Holders } from './holders.js';
+import { notedHeader } from './note-command.js';
+import type { DirectoryContext } from './directory-context.js';
+
+/** Sends a command to the gateways of such nodes, if there are any. Never rejects. */
+export async function requestOnBus(
+  { context, holders }: { readonly context: DirectoryContext; readonly holders: Holders },
+  name: string,
+  order: Order,
+  signal: AbortSignal | undefined,
+): Promise<DeviceCommandOutcome> {
+  const { input, timeoutMs, wait } = order;
+  const cancel = new CancelSource();
+  const abort = signal && new AbortListener(signal);
+  abort?.start(() => cancel.cancel());
+  try {
+    const topic = commandTopic(nameToRef(name), order.name);
+    if (!holders.hasOldResponder(topic)) return failure('offline', `no node has device ${name}`);
+    const headers = context.notes.isOn ? { wait, [notedHeader]: '' } : { wait };
+    const { value } = await context.bus.request(topic, input, { timeoutMs, cancel, headers });
+    return wait === 'sent' ? { status: 'sent' } : { status: 'replied', output: value };
+  } catch (error) {
+    const outcome = gatewayErrorToOutcome(error);
+    if (outcome.status !== 'failed') return outcome;
+    // A request that times out does not show whether any node had the device.
+    return outcome.reason === 'no-answer' ? failure('unknown-answer', outcome.message) : outcome;
+  } finally {
+    abort?.stop();
+  }
+}

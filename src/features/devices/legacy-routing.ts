@@ -1,0 +1,37 @@
+/** Keeps requests from nodes up to release 23bcc59, which know neither desired state nor the history. */
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { byTag, findCapable } from '../../host/capabilities.js';
+
+/** The tag of a service whose node can delete the history of a device. */
+export const historyTag = 'removes-history';
+
+/** The tag of a service whose node knows desired state. */
+export const wantedTag = 'wanted-state';
+
+/** `findAble` of a method that takes a filter. */
+export async function findForFilter(
+  input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[] | undefined> {
+  return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
+}
+
+/** The nodes that know desired state; `undefined` if all do. Throws `incompatible` if none does. */
+export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
+  const able = findCapable(instances, byTag(wantedTag));
+  if (able.length === instances.length) return undefined;
+  if (able.length > 0) return able;
+  throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');
+}
+
+/** An older node would remove the device, and keep its history without a word. */
+export async function findHistoryRemovers(
+  input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[] | undefined> {
+  if (readField(input, 'history') !== true) return undefined;
+  const able = findCapable(await instances(), byTag(historyTag));
+  if (able.length > 0) return able;
+  throw new ClusterError('incompatible', 'no node that keeps devices can delete a history: upgrade the nodes first');
+}

@@ -1,0 +1,28 @@
+/** For sources and stored positions of release 23bcc59, whose logs have no lives. */
+import { ClusterError } from '../../base/errors.js';
+import type { LocalStreams } from '../../state/streams/api/engine.js';
+import type { FoundLog } from './edge-contract.js';
+import { lifeAt, skipTo } from './life-transfers.js';
+
+interface Parts {
+  readonly source: { readonly text: string };
+  readonly target: string;
+  readonly local: LocalStreams;
+}
+
+/**
+ * An earlier release counts the records of all lives under the id of the log. That position is taken over once, and is out of date from then on.
+ * The stream remembers this as an origin without records.
+ */
+export async function agreeOnLives({ source, target, local }: Parts, { log, next, lives }: FoundLog): Promise<void> {
+  const mark = `${log} by lives`;
+  const isByLives = (await local.transferPosition(target, mark)) > 1;
+  if (lives === undefined && isByLives) {
+    const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
+    throw new ClusterError('incompatible', text);
+  }
+  if (lives === undefined || isByLives) return;
+  const position = await local.transferPosition(target, log);
+  if (position > 1 && position <= next) await local.transfer(target, skipTo(lifeAt(lives, position - 1).id, position));
+  await local.transfer(target, skipTo(mark, 2));
+}

@@ -1,0 +1,39 @@
+/** For nodes of release 0.2.0, whose own checks for a drain never pass in a cluster with partitions. */
+import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { askCondition } from '../legacy-condition.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+
+const checkEveryMs = 500;
+
+/** A busy node is asked again. With a login that may not list streams, the node makes its own checks. */
+export async function misjudgesPartitions(
+  { guest, pause }: GuestWork,
+  name: string,
+  leftMs: () => number,
+): Promise<boolean> {
+  for (;;) {
+    try {
+      return (await askCondition(guest, name, singleAttempt)).isCorrected;
+    } catch (error) {
+      if (readField(error, 'code') === 'unauthorized') return false;
+      if (leftMs() <= 0) throw error;
+    }
+    await pause(checkEveryMs);
+  }
+}
+
+/** Makes the checks of a drain in place of the node. `describeWait` gives an empty string when it may stop. */
+export async function awaitSafeStop(
+  { pause, terminal }: GuestWork,
+  name: string,
+  leftMs: () => number,
+  describeWait: () => Promise<string>,
+): Promise<void> {
+  // Only a node can claim the next turn, so two such commands could pass their checks at the same moment.
+  terminal.note(`${name} runs 0.2.0, so this command checks the partitions for it: start no other drain meanwhile`);
+  for (let reasons = await describeWait(); reasons !== ''; reasons = await describeWait()) {
+    if (leftMs() <= 0) throw new ClusterError('unavailable', `${name} keeps running, ${reasons}`);
+    await pause(checkEveryMs);
+  }
+}

@@ -1,0 +1,62 @@
+/** Keeps requests from nodes that would misread them: up to release 0.2.0 for grace periods, and up to 23bcc59 for variables and `before`. */
+import type { ServiceInstance } from '../../../cluster/rpc/api.js';
+import { ClusterError } from '../../../base/errors.js';
+import { byMethod, byTag, findCapable, findLacking } from '../../../host/capabilities.js';
+import type { ResourceSource } from '../api.js';
+
+/** The tag of an instance that reads variables in secrets. Older nodes lack it. */
+export const variablesTag = 'reads-variables';
+
+/** The tag of an instance that compares `before` of a source. Older nodes lack it. */
+export const beforeTag = 'compares-before';
+
+/** The tag of an instance that keeps grace periods, and knows `CommitOptions`. Older nodes lack it. */
+export const gracesTag = 'keeps-graces';
+
+/** Lists the instances of the resource service. */
+export type Instances = () => Promise<readonly ServiceInstance[]>;
+
+/** The nodes of these instances. Throws `incompatible` unless all keep grace periods. */
+export function requireGraces(all: readonly ServiceInstance[]): readonly string[] {
+  if (all.length > 0 && findLacking(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
+  throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
+    ran: false,
+  });
+}
+
+/** An older node lacks the method. */
+export async function findAbleToTest(_sources: unknown, instances: Instances): Promise<readonly string[]> {
+  return requireNodes(findCapable(await instances(), byMethod('test')), 'test a connection');
+}
+
+/** An older node would ignore `before`. A node that compares it also reads variables. */
+export async function findAbleToCompare(
+  sources: readonly ResourceSource[],
+  instances: Instances,
+): Promise<readonly string[] | undefined> {
+  if (sources.every(({ before }) => before === undefined)) return findAbleToRead(sources, instances);
+  const all = await instances();
+  if (findLacking(all, byTag(beforeTag)).length === 0) return undefined;
+  return requireNodes(findCapable(all, byTag(beforeTag)), 'check that a resource is unchanged');
+}
+
+/** An older node would store a placeholder as the secret itself, and send it to the server. */
+export async function findAbleToRead(
+  sources: readonly ResourceSource[],
+  instances: Instances,
+): Promise<readonly string[] | undefined> {
+  if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
+  const all = await instances();
+  const able = findCapable(all, byTag(variablesTag));
+  if (able.length === all.length) return undefined;
+  const secret = await (await import('./legacy-secrets.js')).findVariableSecret(sources);
+  if (secret === undefined) return undefined;
+  if (able.length > 0) return able;
+  const todo = 'upgrade the nodes first, or give the secret by !file';
+  throw new ClusterError('incompatible', `${secret} has a placeholder, and no node reads variables yet; ${todo}`);
+}
+
+function requireNodes(able: readonly string[], deed: string): readonly string[] {
+  if (able.length > 0) return able;
+  throw new ClusterError('incompatible', `no node can ${deed} yet: upgrade the nodes first`, { ran: false });
+}
