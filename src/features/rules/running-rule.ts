@@ -22,7 +22,7 @@ import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
 import { groupOf, RuleSink } from './rule-sink.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
-import { Backlog } from './quota/backlog.js';
+import { TenantQueue } from './scheduling/tenant-queue.js';
 import { messageToHeapBytes } from './quota/heap-bytes.js';
 import { OpenEvents } from './quota/open-events.js';
 import { stuckAfterMs } from './quota/stuck-work.js';
@@ -40,7 +40,7 @@ import { createFinders, RemovedDevices } from './state/removed-devices.js';
 import type { PresentEvent, RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { heapToCapacity } from './state/state-capacity.js';
-import { WaitingEvents } from './state/waiting-events.js';
+import { StoredEvents } from './state/stored-events.js';
 import { AlarmMessages, findDelay } from './steps/alarm-messages.js';
 import { NotifySteps } from './steps/notify-steps.js';
 import { LiveTotal } from './totals/live-total.js';
@@ -73,7 +73,7 @@ export class RunningRule {
   readonly #openSteps = new LiveList<OpenStep>();
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #quota: TenantQuota | undefined;
-  readonly #backlog: Backlog<BusEvent> | undefined;
+  readonly #backlog: TenantQueue<BusEvent> | undefined;
   /** Only for a rule of the operator. */
   readonly #gate: EventGate | undefined;
   readonly #alarmEnds: AlarmEnds;
@@ -88,7 +88,7 @@ export class RunningRule {
   readonly #openEvents: OpenEvents | undefined;
   #run: RunActions = () => undefined;
   /** Once it is made it stays through all versions, because it may hold events. These run the last version without state. */
-  #waiting: WaitingEvents | undefined;
+  #waiting: StoredEvents | undefined;
   #runWaiting: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
   /** From the first version on that reads the device of an event. */
@@ -401,7 +401,7 @@ export class RunningRule {
     if (this.#waiting !== undefined || !this.#keepsEvents(next)) return;
     const run: RunActions = (event) =>
       this.#facts === undefined ? this.#runWaiting(event) : this.#facts.runKept(event, (one) => this.#runWaiting(one));
-    this.#waiting = new WaitingEvents(
+    this.#waiting = new StoredEvents(
       { ...this.#toParts(cluster), outputScheduler: this.#gate?.scheduler, run },
       next.plan,
     );
@@ -522,13 +522,19 @@ export class RunningRule {
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
 
-  #createBacklog(quota: TenantQuota): Backlog<BusEvent> {
+  #createBacklog(quota: TenantQuota): TenantQueue<BusEvent> {
     const isBusy = (): boolean =>
       this.#counts.running >= this.#options.concurrencyMax || quota.hasBusySteps(this.#counts.running);
     // The outputs of a rule with state wait in its outbox.
     const mayRun = (): boolean => !quota.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
     const { monitor } = this;
-    return new Backlog({ clock: this.#deps.clock, quota, monitor, mayRun, run: (event) => void this.#complete(event) });
+    return new TenantQueue({
+      clock: this.#deps.clock,
+      quota,
+      monitor,
+      mayRun,
+      run: (event) => void this.#complete(event),
+    });
   }
 
   /** An event waits for the facts of its device first, and then for its turn. */

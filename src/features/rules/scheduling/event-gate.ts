@@ -6,7 +6,7 @@ import type { WorkMeter } from '../../../expression/work-meter.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { RuleScheduler } from './rule-scheduler.js';
-import { WaitingQueue } from './waiting-queue.js';
+import { OperatorQueue } from './operator-queue.js';
 
 /** What a gate needs. */
 export interface EventGateDeps {
@@ -31,13 +31,13 @@ export class EventGate {
   /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
   readonly outputScheduler: RuleScheduler;
   readonly #deps: EventGateDeps;
-  readonly #queue: WaitingQueue<Waiting>;
+  readonly #queue: OperatorQueue<Waiting>;
 
   constructor(deps: EventGateDeps, meter: WorkMeter) {
     this.#deps = deps;
     this.scheduler = new RuleScheduler({ ...deps, resumed: () => this.wake() }, meter);
     this.outputScheduler = new RuleScheduler({ ...deps, resumed: () => undefined }, meter);
-    this.#queue = new WaitingQueue({
+    this.#queue = new OperatorQueue({
       ...deps,
       isBlocked: () => this.scheduler.isPausing || deps.isFull(),
       run: ({ run }) => run(),

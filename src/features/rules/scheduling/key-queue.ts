@@ -5,7 +5,7 @@ import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { OwnedSlot } from '../state/owned-slot.js';
 import type { RuleScheduler } from './rule-scheduler.js';
-import { WaitingQueue } from './waiting-queue.js';
+import { OperatorQueue } from './operator-queue.js';
 
 /** What the queue of a rule with state needs. */
 export interface KeyQueueDeps {
@@ -30,12 +30,12 @@ const smallBytesMax = 4096;
 /** The events of a rule of the operator that wait for steps at the owner of their keys. Nothing else for a key may overtake them. */
 export class KeyQueue {
   readonly #deps: KeyQueueDeps;
-  readonly #queue: WaitingQueue<Entry>;
+  readonly #queue: OperatorQueue<Entry>;
   readonly #byKey = new Map<string, BoundedQueue<Entry>>();
 
   constructor(deps: KeyQueueDeps) {
     this.#deps = deps;
-    this.#queue = new WaitingQueue({
+    this.#queue = new OperatorQueue({
       ...deps,
       isBlocked: () => false,
       run: ({ taken, isTaken }) => {

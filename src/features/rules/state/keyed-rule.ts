@@ -12,7 +12,7 @@ import type { ReportOrder } from '../../../base/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
-import { Backlog } from '../quota/backlog.js';
+import { TenantQueue } from '../scheduling/tenant-queue.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { type ChangeAnswer, ChangeQuestions } from './change-questions.js';
 import type { FrozenKey, KeyUse } from './key-store.js';
@@ -47,7 +47,7 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & 
 /** The role of a rule in placement. */
 export interface KeyedRole extends Pick<PlacementRole, 'strict' | 'isLossless'> {
   readonly name: RoleName;
-  /** The rule has no state. Its events go to the actions as they are, see `WaitingEvents`. */
+  /** The rule has no state. Its events go to the actions as they are, see `StoredEvents`. */
   readonly keepsEvents?: boolean;
 }
 
@@ -80,7 +80,7 @@ export class KeyedRule {
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
   /** The events that have reached this node as the owner of their keys, and wait for steps. */
-  readonly #backlog: Backlog<ForwardedEvent> | KeyQueue;
+  readonly #backlog: TenantQueue<ForwardedEvent> | KeyQueue;
   /** The same for a rule of the operator. */
   readonly #queue: KeyQueue | undefined;
   readonly #keepsEvents: boolean;
@@ -307,12 +307,12 @@ export class KeyedRule {
     return [...this.#slots.values()].filter(({ isRead }) => isRead);
   }
 
-  #createBacklog(): Backlog<ForwardedEvent> | KeyQueue {
+  #createBacklog(): TenantQueue<ForwardedEvent> | KeyQueue {
     const { quota } = this.#deps;
     const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
     if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
     const mayRun = (): boolean => !quota.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
-    return new Backlog({ ...this.#deps, quota, mayRun, run });
+    return new TenantQueue({ ...this.#deps, quota, mayRun, run });
   }
 
   #forward(index: number, taken: ForwardedEvent, mayAsk: boolean, isServed: boolean): Promise<void> | undefined {

@@ -8,7 +8,7 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import { NodeTurn } from './node-turn.js';
 
 /** What a queue needs. */
-export interface WaitingQueueDeps<Item> {
+export interface OperatorQueueDeps<Item> {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
   /** Says whether the next item must wait for a call of `wake`. */
@@ -23,13 +23,13 @@ const turnItemsMax = 1000;
 const drainEveryMs = 10;
 
 /** The events that wait, in their order, while a rule of the operator has long work. */
-export class WaitingQueue<Item> {
-  readonly #deps: WaitingQueueDeps<Item>;
+export class OperatorQueue<Item> {
+  readonly #deps: OperatorQueueDeps<Item>;
   readonly #turn: NodeTurn;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
   #bytes = 0;
 
-  constructor(deps: WaitingQueueDeps<Item>) {
+  constructor(deps: OperatorQueueDeps<Item>) {
     this.#deps = deps;
     this.#turn = NodeTurn.of(deps.clock);
   }

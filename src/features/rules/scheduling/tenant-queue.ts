@@ -4,10 +4,10 @@ import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { WindowLimit } from '../../../base/time/rate-limit.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import type { TenantQuota } from './tenant-quota.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 
 /** What a backlog needs. */
-export interface BacklogDeps<Item> {
+export interface TenantQueueDeps<Item> {
   readonly clock: Clock;
   readonly quota: TenantQuota;
   readonly monitor: RuleMonitor;
@@ -32,13 +32,13 @@ const itemWeight = 0.5;
 const waitingQueues = new WeakMap<TenantQuota, Set<Queue>>();
 
 /** The events of one rule that wait for the steps of their tenant, in order. The rules of a tenant take turns. */
-export class Backlog<Item> implements Queue {
-  readonly #deps: BacklogDeps<Item>;
+export class TenantQueue<Item> implements Queue {
+  readonly #deps: TenantQueueDeps<Item>;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
   /** To report a loss is far more work than to count it. */
   readonly #reports = new WindowLimit(1, 1000);
 
-  constructor(deps: BacklogDeps<Item>) {
+  constructor(deps: TenantQueueDeps<Item>) {
     this.#deps = deps;
   }
 

@@ -7,7 +7,7 @@ import { RuleJoins } from './rule-joins.js';
  * With replication: keeps the acknowledged events of a rule without state until their steps have ended. An event goes into a slot of the
  * node that has taken it, so its steps run where `placement` says. The next owner of that slot runs them again.
  */
-export class WaitingEvents {
+export class StoredEvents {
   readonly keyed: KeyedRule;
   readonly #keys: readonly string[];
   /** It changes only with the owner of its slot, so that events keep their order. */
