@@ -11,8 +11,11 @@ import type { SharedTable } from './quota/shared-tables.js';
 /** Ids that a rule without state remembers on one node. */
 const idsMax = 20_000;
 
-/** Gives an event to the rule. A promise resolves when the effect survives this node. */
-export type TakeEvent = (event: BusEvent, id: string, isOwn?: boolean) => void | Promise<void>;
+/**
+ * Gives an event to a rule, or to its next stage. Only an acknowledged event has an `id`, and only it makes the call throw or reject. It may be
+ * acknowledged when the call has ended. `isOwn`: this node has made the id and sent it nowhere else, so the event never comes again after a success.
+ */
+export type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
 
 type TakenIds = SharedTable<Promise<void> | undefined>;
 

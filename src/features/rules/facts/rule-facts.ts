@@ -10,6 +10,7 @@ import type { RuleMessage } from '../api.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
+import type { TakeEvent } from '../rule-sink.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
@@ -20,9 +21,6 @@ import type { FactsLease } from './device-cache.js';
 import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
 import { FactsQueue } from './facts-queue.js';
 import { type KnownDevice, toFacts } from './known-device.js';
-
-/** Gives an event to a rule. Only an event with an id makes it throw or reject. */
-type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
 
 /** What the facts of a rule need. */
 export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
@@ -128,15 +126,15 @@ export class RuleFacts {
     return running?.catch(() => (this.#isClosed ? undefined : run(output)));
   }
 
-  /** The same for an acknowledged event that a rule without state has kept. It waits as long as the rule runs. */
-  runKept(event: RuleMessage, run: RunActions): Promise<void> | undefined {
+  /** The same for an acknowledged event that a rule without state has stored. It waits as long as the rule runs. */
+  runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
     if (device === undefined) return run(event);
     return this.#passAs(device, this.#queues[2], { message: event, isAwaited: true }, run)?.catch(
       async (error: unknown) => {
         const { clock } = this.#deps;
         if (!this.#isClosed) await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: retryMs }, error));
-        if (!this.#isClosed) await this.runKept(event, run);
+        if (!this.#isClosed) await this.runStored(event, run);
       },
     );
   }

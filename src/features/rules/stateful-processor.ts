@@ -1,0 +1,143 @@
+import { must } from '../../base/assert.js';
+import type { RuleMessage } from './api.js';
+import { findKey } from './event-judge.js';
+import { findTopicDevice } from './facts/fact-names.js';
+import { findQuota, ruleHostOf, partsToKeyedDeps, type RuleParts } from './rule-parts.js';
+import type { CompiledRule } from './rule-reader.js';
+import { stateKeyOf } from './state/alarm-topic.js';
+import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
+import { isAlarm, noteAlarm } from './state/note-alarm.js';
+import { PresentState } from './state/present-state.js';
+import { createFinders } from './state/removed-devices.js';
+import type { PresentEvent, RuleCluster } from './state/rule-host.js';
+import { findDelay } from './steps/alarm-messages.js';
+import { LiveTotal } from './totals/live-total.js';
+
+/**
+ * Connects the state of a rule, such as its alarms or windows, with the version that runs. `RunningRule` explains the terms.
+ *
+ * `keyed` brings each event to the node that owns its key, and changes the state there. No action runs for the event itself. A change can
+ * produce an output, such as a raised alarm, and that comes back to `#runOutput` on the owner when its write is confirmed.
+ *
+ * Two feeds reach the state besides the rule's events: `PresentState` reads what devices have reported before the version began, and
+ * `LiveTotal` makes the events of a rule with `total`.
+ *
+ * The state is stored under the name of a role in placement. So one processor serves successive versions for as long as that name stays.
+ */
+export class StatefulProcessor {
+  readonly kind = 'stateful';
+  readonly keyed: KeyedRule;
+  readonly #parts: RuleParts;
+  #present: PresentState | undefined;
+  #total: LiveTotal | undefined;
+  /** Resolves when the stored values of `latest` joins are here. */
+  #latestFetched: Promise<unknown> | undefined;
+
+  /** Joins placement. It takes over the feeds of the processor that it replaces, so that a total need not read all devices again. */
+  constructor(parts: RuleParts, rule: CompiledRule, cluster: RuleCluster | undefined, replaced?: StatefulProcessor) {
+    this.#parts = parts;
+    this.keyed = this.#joinPlacement(rule, cluster);
+    if (replaced !== undefined) [this.#present, this.#total] = [replaced.#present, replaced.#total];
+  }
+
+  /** Asks the owners for the values of `latest` joins. This node may answer itself at once, so the new version MUST be in place. */
+  fetchLatest(): void {
+    if (this.#parts.version().joins?.latest !== undefined) this.#latestFetched = this.keyed.fetchLatest();
+  }
+
+  /** Call it for each version after that has subscribed, so that nothing is missed between what the feeds read and the first event. */
+  restartFeeds(): void {
+    this.#restartPresent();
+    this.#restartTotal();
+  }
+
+  stopFeeds(): void {
+    this.#present?.stop();
+    this.#total?.stop();
+  }
+
+  #joinPlacement({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule {
+    const { deps, replication, alarmEnds, version, facts } = this.#parts;
+    const host = ruleHostOf(this.#parts);
+    const { name, strict = deps.isStrict === true } = must(role, 'the role of a rule with state');
+    const sink = replication.kind === 'standalone' ? undefined : replication.sink;
+    const keyedDeps: KeyedRuleDeps = {
+      ...partsToKeyedDeps(this.#parts, cluster),
+      ...createFinders(plan.name, cluster, () => version().removed),
+      joins: () => must(version().joins, 'the joins of a rule with state'),
+      findModel: host.findModel,
+      openUptime: host.openUptime,
+      readReports: host.readReports && ((topic) => this.#readReports(topic)),
+      isOfKey: (event, key) => findKey(version().rule, event) === key,
+      // Timers stand still during a backlog. Without the registry nobody knows of one, and only a strict rule then assumes the worst.
+      hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
+      findTimeMs: (id) => sink?.findTimeMs(id),
+      holdsTaken: () => facts()?.holdsTaken === true,
+      complete: (taken) => (facts() === undefined ? taken.event : facts()?.completeForwarded(taken, this.keyed)),
+      isHeld: alarmEnds.isRunning,
+      run: (output) => this.#runOutput(output),
+    };
+    return new KeyedRule(keyedDeps, plan, { name, strict });
+  }
+
+  /** The change of an alarm also goes to the history and the receivers. A message that `every` has delayed has been there before. */
+  #runOutput(message: RuleMessage): Promise<void> | undefined {
+    const { rule, removed } = this.#parts.version();
+    const alarm = rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;
+    const isDelayed = findDelay(message) !== undefined;
+    // A version without an alarm has no use for the delayed messages of an earlier one.
+    if (alarm === undefined) return isDelayed ? undefined : this.#runActions(message);
+    const { notes } = ruleHostOf(this.#parts);
+    if (notes !== undefined && !isDelayed) noteAlarm(notes, removed, alarm, message);
+    if (alarm.muted !== undefined) return undefined;
+    // The record of the output stays until the receivers have the change.
+    const announced = isDelayed ? undefined : this.#parts.messages.announce([alarm]);
+    const running = this.#runActions(message);
+    return announced === undefined ? running : announced.then(() => running);
+  }
+
+  #runActions(message: RuleMessage): Promise<void> | undefined {
+    const { runActions, removed } = this.#parts.version();
+    const facts = this.#parts.facts();
+    if (facts === undefined) return runActions(message);
+    return facts.runOutput(message, runActions, () => removed.findName({ key: stateKeyOf(message) }));
+  }
+
+  async #readReports(topic: string): Promise<readonly PresentEvent[] | undefined> {
+    const { name } = this.#parts.version().rule;
+    const device = findTopicDevice(name, topic);
+    try {
+      return device === undefined ? [] : await ruleHostOf(this.#parts).readReports?.(device);
+    } catch (error) {
+      this.#parts.deps.logger.debug('a rule judges a report without the latest values', { rule: name, device, error });
+      return undefined;
+    }
+  }
+
+  #restartPresent(): void {
+    const { deps, monitor, version, facts } = this.#parts;
+    const { clock, logger, host } = deps;
+    const { rule, joins } = version();
+    this.#present?.stop();
+    if (host?.eachPresent === undefined) return;
+    const { alarm, isOfDevices } = rule.plan;
+    const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
+    if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
+    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: facts() };
+    this.#present = new PresentState(
+      { ...sources, keyed: this.keyed, rule, monitor, clock, logger, latest: joins?.latest },
+      this.#latestFetched,
+    );
+  }
+
+  #restartTotal(): void {
+    const { deps, monitor, version } = this.#parts;
+    const { rule } = version();
+    const next = rule.total && { rule, total: rule.total, keyed: this.keyed };
+    if (next !== undefined && this.#total?.goOnWith(next) === true) return;
+    this.#total?.stop();
+    const { devices, heapLimitBytes } = ruleHostOf(this.#parts);
+    const parts = { ...deps, monitor, account: findQuota(this.#parts)?.keys, heapLimitBytes };
+    this.#total = next && new LiveTotal({ ...parts, devices: must(devices, 'a host that knows devices') }, next);
+  }
+}
