@@ -22,7 +22,9 @@ export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, sc
     }
     return where === undefined || where(event ?? given) === true;
   };
-  return scheduler === undefined || rule.meter === undefined ? run : scheduler.runSlice(rule.meter, { steps: 0, run });
+  return scheduler === undefined || rule.meter === undefined
+    ? run
+    : scheduler.makePausable(rule.meter, { steps: 0, run });
 }
 
 /** What the expressions of a rule without state know besides the event. */

@@ -1,11 +1,11 @@
 import { after, type Clock } from '../../../base/clock.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
 import { Pending } from '../../../base/pending.js';
 import type { Backoff } from '../../../base/time/backoff.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { sleep } from '../../../base/time/waiting.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -46,22 +46,38 @@ interface DeviceQueue {
   readonly items: BoundedQueue<Waiting>;
 }
 
-/** A device sends its report again after 20 s. Nobody sends the other events again, so they wait longer. */
-const [awaitedMsMax, otherMsMax] = [20_000, 600_000];
-const pauses: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
+// These values come from 044d3ad12, which records no measurement for them.
+/** A device sends its report again after this time, so a longer wait is of no use. */
+const awaitedMsMax = 20_000;
+/** Nobody sends a plain event again, so it waits longer. */
+const plainMsMax = 600_000;
+const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
+/** Many devices can become ready together, and small events use none of the node's steps. So their number ends a turn too. */
 const turnItemsMax = 200;
-const fullMs = 10;
-/** The queue of a device, and the promises of its reading. */
+/** How often ready items ask again while the rule is full. */
+const fullRetryMs = 10;
+/** An estimate of the heap for the queue of a device, and the promises of its reading. */
 const deviceBytes = 2000;
 
-/** Holds events until their device is read. Each device has its own queue, so one that cannot be read holds up no other. */
+/**
+ * Holds events or outputs until their device is read. It is stages 1, 3 and 9 in the comment of `RunningRule`.
+ *
+ * Expressions can use the *facts* of a device, such as its labels, but cannot wait. So a device that the cache lacks is read from the directory
+ * first. Each device has its own queue, which keeps its events in order, while a device that cannot be read holds up no other. Such a queue is:
+ *
+ * - Loading: its first item lacks the device. One read serves all its items. A failed read is retried with backoff, and only then do items expire.
+ * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn and while the rule is not full.
+ * - Empty: it is deleted.
+ *
+ * The bytes count in the tenant's quota, or else together with those of the node's `OperatorQueue`s.
+ */
 export class FactsQueue {
   readonly #deps: FactsQueueDeps;
   readonly #turn: NodeTurn;
   readonly #queues = new Map<string, DeviceQueue>();
   /** The queues whose first item can run. */
   readonly #ready = new Set<DeviceQueue>();
-  #isResting = false;
+  #isRetryPlanned = false;
 
   constructor(deps: FactsQueueDeps) {
     this.#deps = deps;
@@ -81,7 +97,7 @@ export class FactsQueue {
   add(device: string, item: QueueItem): Promise<void> | undefined {
     const { clock, monitor } = this.#deps;
     const end = item.isAwaited ? new Pending() : undefined;
-    const waiting = { item, end, untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : otherMsMax) };
+    const waiting = { item, end, untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : plainMsMax) };
     const refusal = this.#findRefusal(item);
     this.#count(item.bytes);
     if (refusal !== undefined) {
@@ -119,6 +135,7 @@ export class FactsQueue {
     return new ClusterError('overloaded', 'too many events wait for the directory of devices');
   }
 
+  /** Puts a queue into the state that its first item calls for, unless it was dropped meanwhile. */
   #advance(queue: DeviceQueue, failures = 0): void {
     if (this.#queues.get(queue.device) !== queue) return;
     const first = queue.items.peek();
@@ -142,7 +159,7 @@ export class FactsQueue {
       const why = `events wait, because their device cannot be read: ${withoutCode(errorText(cause))}`;
       const error = new ClusterError('unavailable', why, { cause });
       monitor.report(error);
-      await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: pauses }, cause, failures + 1));
+      await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: loadBackoff }, cause, failures + 1));
       this.#expire(queue, error);
     }
     this.#advance(queue, failures + 1);
@@ -159,12 +176,12 @@ export class FactsQueue {
   }
 
   #plan(): void {
-    if (this.#ready.size === 0 || this.#isResting) return;
+    if (this.#ready.size === 0 || this.#isRetryPlanned) return;
     if (!this.#deps.isFull()) return this.#turn.plan(this.#runSome);
     const { clock } = this.#deps;
-    this.#isResting = true;
-    return void clock.setTimer(after(clock.now(), fullMs), () => {
-      this.#isResting = false;
+    this.#isRetryPlanned = true;
+    return void clock.setTimer(after(clock.now(), fullRetryMs), () => {
+      this.#isRetryPlanned = false;
       this.#plan();
     });
   }

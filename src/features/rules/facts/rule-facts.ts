@@ -31,8 +31,11 @@ export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'l
   isFull(): boolean;
 }
 
+/** A stored event that its queue has given up enters it again after this time. From 044d3ad12. */
 const retryMs = 1000;
-const [bytesPerStep, stepsMax] = [8, 50_000];
+// What a tenant pays for joining the latest values of a device to an event. From 46568b3e8, which records no measurement for the values.
+const latestBytesPerStep = 8;
+const latestStepsMax = 50_000;
 
 type Next<Message> = (message: Message) => void | Promise<void>;
 
@@ -42,8 +45,10 @@ type Next<Message> = (message: Message) => void | Promise<void>;
  */
 export class RuleFacts {
   readonly #deps: RuleFactsDeps;
-  /** Each stage has its own order: new events, events of an earlier version, and outputs. */
-  readonly #queues: readonly [FactsQueue, FactsQueue, FactsQueue];
+  // The stages 1, 3 and 9 in the comment of `RunningRule`. In one queue, an event that is further on would wait behind later ones.
+  readonly #newEvents: FactsQueue;
+  readonly #takenEvents: FactsQueue;
+  readonly #outputs: FactsQueue;
   #name = '';
   #names: readonly string[] = [];
   #needsValues = false;
@@ -57,16 +62,14 @@ export class RuleFacts {
     const load = (device: string): Promise<KnownDevice> => this.#load(device);
     const create = (isFull: () => boolean): FactsQueue =>
       new FactsQueue({ ...deps, account: deps.quota?.events, load, isFull });
-    this.#queues = [
-      create(() => deps.isFull() || this.#lacksSteps()),
-      create(() => deps.isFull()),
-      create(() => false),
-    ];
+    this.#newEvents = create(() => deps.isFull() || this.#lacksSteps());
+    this.#takenEvents = create(() => deps.isFull());
+    this.#outputs = create(() => false);
   }
 
   /** True while events that the rule has taken wait for their facts. The state of a key then says nothing about a later event. */
   get holdsTaken(): boolean {
-    return !this.#queues[1].isEmpty;
+    return !this.#takenEvents.isEmpty;
   }
 
   /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
@@ -74,7 +77,7 @@ export class RuleFacts {
     const { names, reports } = rule.facts;
     [this.#name, this.#names] = [rule.name, names];
     this.#needsValues = names.includes('latest');
-    if (!hasSameTopics) for (const queue of this.#queues.slice(0, 2)) queue.drop();
+    if (!hasSameTopics) this.#dropEvents();
     this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
   }
 
@@ -87,12 +90,12 @@ export class RuleFacts {
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
-    return this.#pass(this.#queues[0], copy, id !== undefined, (one) => take(one, id, isOwn));
+    return this.#pass(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
   /** The same for an event that has waited in the rule, perhaps since an earlier version. */
   complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
-    const queue = this.#queues[1];
+    const queue = this.#takenEvents;
     if (queue.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
@@ -105,7 +108,7 @@ export class RuleFacts {
    */
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;
-    const queue = this.#queues[1];
+    const queue = this.#takenEvents;
     const device = queue.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
     const known = this.#find(device);
@@ -118,7 +121,7 @@ export class RuleFacts {
 
   /** Runs the actions for an output. One without an event, or of an earlier version, gets the present facts. If those cannot be read, only the actions that need them fail. */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
-    const queue = this.#queues[2];
+    const queue = this.#outputs;
     if (queue.isEmpty && hasFacts(output, this.#names)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
     const running =
@@ -130,7 +133,7 @@ export class RuleFacts {
   runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
     if (device === undefined) return run(event);
-    return this.#passAs(device, this.#queues[2], { message: event, isAwaited: true }, run)?.catch(
+    return this.#passAs(device, this.#outputs, { message: event, isAwaited: true }, run)?.catch(
       async (error: unknown) => {
         const { clock } = this.#deps;
         if (!this.#isClosed) await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: retryMs }, error));
@@ -142,16 +145,22 @@ export class RuleFacts {
   /** Waits up to this time for the events, and drops the rest. */
   async drain(waitMs: number): Promise<void> {
     const { clock } = this.#deps;
-    const isEmpty = (): boolean => this.#queues.every((queue) => queue.isEmpty);
+    const isEmpty = (): boolean => this.#newEvents.isEmpty && this.#takenEvents.isEmpty && this.#outputs.isEmpty;
     await waitUntil(clock, waitMs, isEmpty, (check) => every(clock, 10, check));
-    for (const queue of this.#queues.slice(0, 2)) queue.drop();
+    this.#dropEvents();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const queue of this.#queues) queue.drop();
+    this.#dropEvents();
+    this.#outputs.drop();
     void this.#follow([]);
     this.#deps.lease.close();
+  }
+
+  #dropEvents(): void {
+    this.#newEvents.drop();
+    this.#takenEvents.drop();
   }
 
   #find(device: string): KnownDevice | undefined {
@@ -183,7 +192,7 @@ export class RuleFacts {
     if (device === undefined) return next(message);
     const passed = this.#passAs(device, queue, { message, isAwaited }, next);
     // The subscription to the reports may get this one later, or has got it before its reading began.
-    if (this.#needsValues && queue === this.#queues[0]) this.#onReport(device, message);
+    if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
     return passed;
   }
 
@@ -196,7 +205,7 @@ export class RuleFacts {
     const isComplete = hasFacts(message, this.#names);
     if (isComplete && !queue.has(device)) return next(message) ?? undefined;
     const known = this.#find(device);
-    const mustWait = queue.has(device) || (queue === this.#queues[0] && this.#lacksSteps());
+    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#lacksSteps());
     if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
     return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
@@ -209,7 +218,7 @@ export class RuleFacts {
 
   #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
     if (this.#needsValues && !this.#lacksSteps()) {
-      this.#deps.quota?.budget.take(Math.min(stepsMax, toHeapBytes(known.values) / bytesPerStep));
+      this.#deps.quota?.budget.take(Math.min(latestStepsMax, toHeapBytes(known.values) / latestBytesPerStep));
     }
     return { ...message, facts: Object.assign(toFacts(known, this.#names, message), message.facts) };
   }

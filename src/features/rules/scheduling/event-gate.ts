@@ -25,8 +25,18 @@ interface Waiting {
   readonly reject?: (error: unknown) => void;
 }
 
-/** Keeps the order of the events of a rule of the operator, while the work for one of them pauses. */
+/**
+ * Keeps the events of an operator's rule in order while the work for one of them pauses. It is stage 2 in the comment of `RunningRule`.
+ *
+ * A long expression continues in later turns of the event loop (`RuleScheduler`). Meanwhile the bus delivers further events, and a small one would
+ * finish first: the command "off" could overtake the "on" before it.
+ *
+ * - Open: nothing pauses or waits. `take` runs the event at once, and allocates nothing.
+ * - Closed (`isBusy`): from a pause until the queue is empty again. Plain and acknowledged events wait alike. The queue moves while no work
+ *   pauses and the rule is below `concurrencyMax`, which the bus cannot apply to events that it has handed over.
+ */
 export class EventGate {
+  /** For the work of events. Its pauses close the gate. */
   readonly scheduler: RuleScheduler;
   /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
   readonly outputScheduler: RuleScheduler;
@@ -55,7 +65,7 @@ export class EventGate {
 
   /** Gives an event to the rule, now or when its turn comes. */
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
-    return this.isBusy ? this.#takeLater(event, id, isOwn) : this.#takeNow(event, id, isOwn);
+    return this.isBusy ? this.#enqueue(event, id, isOwn) : this.#run(event, id, isOwn);
   }
 
   /** Returns the scheduler, which counts for this version of the rule from now on. */
@@ -67,6 +77,7 @@ export class EventGate {
     return this.scheduler;
   }
 
+  /** Call it when `isFull` may have become false. */
   wake(): void {
     this.#queue.wake();
   }
@@ -76,15 +87,15 @@ export class EventGate {
     return this.#queue.drain(waitMs, () => this.scheduler.isPausing);
   }
 
-  #takeNow(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
+  #run(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
     this.scheduler.beginEvent();
     return this.#deps.take(event, id, isOwn);
   }
 
-  /** The bus does not wait for such an event, because only the queue knows its bytes. */
-  #takeLater(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
+  /** The bus gets no promise for a plain event, or later ones would wait in its queue, where nobody counts their bytes. */
+  #enqueue(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
     const bytes = messageToHeapBytes(event);
-    const take = async (): Promise<void> => this.#takeNow(event, id, isOwn);
+    const take = async (): Promise<void> => this.#run(event, id, isOwn);
     if (id === undefined) return void this.#queue.add({ run: () => void take() }, bytes);
     return new Promise((resolve, reject) => void this.#queue.add({ run: () => resolve(take()), reject }, bytes));
   }

@@ -20,14 +20,23 @@ export interface KeyQueueDeps {
 
 interface Entry {
   readonly taken: ForwardedEvent;
-  /** An event that was taken ahead of its turn keeps its place until then. */
-  isTaken: boolean;
+  /** True for an entry that a flush has run ahead of its turn. */
+  hasRun: boolean;
 }
 
-/** A larger event waits also in a rule that has had no long work yet. */
+/** A larger event waits even if its rule has had no long work yet. From e67d442f0, which records no measurement for the value. */
 const smallBytesMax = 4096;
 
-/** The events of a rule of the operator that wait for steps at the owner of their keys. Nothing else for a key may overtake them. */
+/**
+ * The plain events of an operator's stateful rule that have reached the owner of their key in a turn without steps left. It is stage 7 in the
+ * comment of `RunningRule`. A change of state cannot pause or be repeated, so the node can only yield between events.
+ *
+ * Nothing else for a key may overtake its waiting events, or the result could be a false alarm, or an event in the wrong window. Timers can wait,
+ * and do so by `oldestMs`. An acknowledged event, a request or a handover cannot, so it first flushes the events of its keys.
+ *
+ * That is why each entry is in two queues: that of the rule, and that of its key. It is waiting, or it has run in a flush. Then it has left only
+ * the queue of its key, and the queue of the rule skips it later.
+ */
 export class KeyQueue {
   readonly #deps: KeyQueueDeps;
   readonly #queue: OperatorQueue<Entry>;
@@ -38,11 +47,11 @@ export class KeyQueue {
     this.#queue = new OperatorQueue({
       ...deps,
       isBlocked: () => false,
-      run: ({ taken, isTaken }) => {
-        if (!isTaken) this.#takeNext(taken.key);
+      run: ({ taken, hasRun }) => {
+        if (!hasRun) this.#runNext(taken.key);
         deps.moved();
       },
-      refuse: ({ isTaken }) => isTaken,
+      refuse: ({ hasRun }) => hasRun,
     });
   }
 
@@ -67,26 +76,26 @@ export class KeyQueue {
   }
 
   add(taken: ForwardedEvent, bytes: number): void {
-    const entry = { taken, isTaken: false };
+    const entry = { taken, hasRun: false };
     if (!this.#queue.add(entry, bytes)) return;
     const entries = this.#byKey.get(taken.key) ?? new BoundedQueue<Entry>(2 ** 30);
     this.#byKey.set(taken.key, entries);
     entries.push(entry);
   }
 
-  /** Takes the events of a key now. */
-  take(key: string, slot?: OwnedSlot): void {
-    while (this.has(key)) this.#takeNext(key, slot);
+  /** Runs the events of a key now. */
+  flush(key: string, slot?: OwnedSlot): void {
+    while (this.has(key)) this.#runNext(key, slot);
   }
 
   /** The same until the rule must yield. */
-  takeSome(key: string, slot: OwnedSlot): void {
-    while (this.has(key) && this.#deps.scheduler?.mustYield !== true) this.#takeNext(key, slot);
+  flushUntilYield(key: string, slot: OwnedSlot): void {
+    while (this.has(key) && this.#deps.scheduler?.mustYield !== true) this.#runNext(key, slot);
   }
 
-  /** Takes the events of all keys that pass this test now. */
-  takeAll(isChosen: (key: string) => boolean, slot: OwnedSlot): void {
-    for (const key of this.#byKey.keys()) if (isChosen(key)) this.take(key, slot);
+  /** Runs the events of all keys that pass this test now. */
+  flushAll(isChosen: (key: string) => boolean, slot: OwnedSlot): void {
+    for (const key of this.#byKey.keys()) if (isChosen(key)) this.flush(key, slot);
   }
 
   /** Gives up all events, and counts them as lost. */
@@ -95,12 +104,12 @@ export class KeyQueue {
     this.#byKey.clear();
   }
 
-  #takeNext(key: string, slot?: OwnedSlot): void {
+  #runNext(key: string, slot?: OwnedSlot): void {
     const entries = this.#byKey.get(key);
     const entry = entries?.shift();
     if (entries?.size === 0) this.#byKey.delete(key);
     if (entry === undefined) return;
-    entry.isTaken = true;
+    entry.hasRun = true;
     this.#deps.run(entry.taken, slot);
   }
 }

@@ -1,8 +1,8 @@
 import { after, type Clock } from '../../../base/clock.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { withoutCode, ClusterError } from '../../../base/errors.js';
-import { sleep } from '../../../base/time/waiting.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
+import { sleep } from '../../../base/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { NodeTurn } from './node-turn.js';
@@ -19,10 +19,23 @@ export interface OperatorQueueDeps<Item> {
   refuse?(item: Item, error: ClusterError): boolean;
 }
 
+// These values come from bbabce87a, which records no measurement for them.
+/** Small events use none of the node's steps, so only their number ends a turn. */
 const turnItemsMax = 1000;
+/** All queues of a node may hold this many times the bytes of one, so a full queue leaves capacity to the others. */
+const nodeBytesFactor = 2;
 const drainEveryMs = 10;
 
-/** The events that wait, in their order, while a rule of the operator has long work. */
+/**
+ * The FIFO queue inside `EventGate` and `KeyQueue`, for events of an operator's rule that wait behind long work. It is limited in bytes, because
+ * the events that cause long work are large, and the queue of the bus only counts them.
+ *
+ * - Empty: its user runs events directly.
+ * - Blocked: `isBlocked` is true. Nothing polls, so its user MUST call `wake` when that ends.
+ * - Planned: it waits in `NodeTurn` behind the queues of other rules, and then runs items until the steps of that turn are used up.
+ *
+ * Tenants have `TenantQueue` instead, because their memory and steps come from their own quota.
+ */
 export class OperatorQueue<Item> {
   readonly #deps: OperatorQueueDeps<Item>;
   readonly #turn: NodeTurn;
@@ -45,7 +58,7 @@ export class OperatorQueue<Item> {
   /** The first item always fits. Without capacity for a further one, the rule reports that, and the result is false. */
   add(item: Item, bytes: number): boolean {
     const bytesMax = shareOfHeap('ruleEvents', readHeapLimit());
-    if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > 2 * bytesMax)) {
+    if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > nodeBytesFactor * bytesMax)) {
       const error = new ClusterError('overloaded', 'too many events wait for the long work of the rule');
       this.#refuse(item, error);
       this.#deps.monitor.report(error);
@@ -80,7 +93,7 @@ export class OperatorQueue<Item> {
     }
   }
 
-  /** The first item runs also without steps. */
+  /** The first item runs even if no steps are left, so the queue always makes progress. */
   readonly #runSome = (): void => {
     for (let left = turnItemsMax; left > 0 && !this.#deps.isBlocked(); left -= 1) {
       const next = this.#queue.shift();

@@ -6,8 +6,11 @@ import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/wo
 import { NodeTurn, turnSteps } from './node-turn.js';
 import { packResult } from './pack-result.js';
 
+// These values come from bbabce87a, which records no measurement for them.
 /** The steps that each event has for itself. So a usual event never waits, however many arrive in one turn. */
 const eventSteps = 5000;
+/** The same for a repetition, which must get past the place of its pause even in a turn that is used up. */
+const repetitionSteps = turnSteps / 4;
 
 /** What a scheduler needs. */
 export interface RuleSchedulerDeps {
@@ -35,15 +38,30 @@ class Paused {
 
 type Attempt<Result> = Result | Promise<Result> | Paused;
 
-/** Spreads the work of one rule of the operator over the turns of the event loop. */
+/**
+ * Spreads the work of one rule of the operator over the turns of the event loop. Its expressions have no limit by default, so one `filter` over a
+ * large value could otherwise stall the node. An event first uses its own `eventSteps`, and then the steps that all rules share in `NodeTurn`.
+ *
+ * The evaluator cannot be suspended, so a pause is made of an abort and a repetition:
+ *
+ * 1. Attempt: the work runs with the steps that are left. Nearly all work ends here, without a promise.
+ * 2. Paused: an expression has run out of steps, and has aborted the work. That expression alone is evaluated again, one slice in each turn.
+ * 3. Repetition: the work runs from its start, and gets the known result for that expression. It may pause at another one. Nothing happens twice,
+ *    because `Repeatable` work evaluates before it has an effect.
+ * 4. Finished: `isPausing` stays true until the end of the turn, because the next action of the same event may pause too.
+ *
+ * Work that cannot be repeated is only counted: a change of state (`open`, `close`), and a custom step (`runOnce`). Its callers yield between such
+ * works. See docs/decisions/0079-long-expressions-pause.md.
+ */
 export class RuleScheduler {
   readonly turn: NodeTurn;
   /** That of the version which runs. */
   meter: WorkMeter;
   readonly #deps: RuleSchedulerDeps;
   #ownSteps = eventSteps;
+  /** Works in the states 2 to 4. */
   #pausedCount = 0;
-  /** Paused works that have no result yet. */
+  /** Works in the states 2 and 3. */
   #unfinishedCount = 0;
   #sharedSteps = 0;
 
@@ -73,6 +91,7 @@ export class RuleScheduler {
     return this.isHeavy && this.turn.isOverdue;
   }
 
+  /** Grants the next event or output its own steps. */
   beginEvent(): void {
     this.#ownSteps = eventSteps;
   }
@@ -88,7 +107,7 @@ export class RuleScheduler {
   }
 
   /** Returns the work, which gives a promise if it must pause. `meter` is that of its expressions. */
-  runSlice<First, Second, Result>(
+  makePausable<First, Second, Result>(
     meter: WorkMeter,
     work: Repeatable<First, Second, Result>,
   ): (first: First, second: Second) => Result | Promise<Result> {
@@ -116,7 +135,7 @@ export class RuleScheduler {
     };
   }
 
-  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `runSlice`. */
+  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `makePausable`. */
   runOnce<Result>(meter: WorkMeter, run: () => Result): Result {
     meter.open();
     try {
@@ -173,8 +192,7 @@ export class RuleScheduler {
           known.set(unfinished.expression, yield* unfinished.finish(packResult));
           yield;
         }
-        // The repetition must get past the place of the pause, also in a turn that is used up.
-        this.#ownSteps = turnSteps / 4;
+        this.#ownSteps = repetitionSteps;
         result = attempt(known);
       }
       resolve(result);

@@ -5,14 +5,17 @@ import type { RuleScheduler } from './rule-scheduler.js';
 
 type Output = Parameters<RuleNode['handle']>[1];
 
-/** What an action and a condition cost besides their expressions. `forEach` repeats also those that have none. */
+/**
+ * What an action and a condition cost besides their expressions. Without a price, nested `forEach` over actions without expressions would never
+ * pause. From bbabce87a, which records no measurement for the values.
+ */
 const actionSteps = 200;
 const conditionSteps = 50;
 
 /** Makes the steps of a rule of the operator pause when they have used up the steps of a turn. */
 export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkMeter): FlowPlan {
   const sliceValue = <Value>(run: (message: RuleMessage) => Value | Promise<Value>) => {
-    const sliced = scheduler.runSlice<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });
+    const sliced = scheduler.makePausable<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });
     return (message: RuleMessage): Value | Promise<Value> => sliced(message, undefined);
   };
   const sliceList = (steps: readonly StepPlan[]): StepPlan[] => steps.map(sliceStep);
@@ -41,7 +44,7 @@ function sliceWork(work: Exclude<StepWork, { steps: unknown }>, scheduler: RuleS
           : (message, output) => node.handle(message, output);
       return {
         kind: node.kind,
-        handle: scheduler.runSlice<RuleMessage, Output, void>(meter, { steps: actionSteps, run }),
+        handle: scheduler.makePausable<RuleMessage, Output, void>(meter, { steps: actionSteps, run }),
       };
     },
   };

@@ -6,7 +6,7 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 
-/** What a backlog needs. */
+/** What a queue needs. */
 export interface TenantQueueDeps<Item> {
   readonly clock: Clock;
   readonly quota: TenantQuota;
@@ -22,16 +22,33 @@ interface Queue {
   runOne(): boolean;
 }
 
-/** In this time fewer steps come back than a quota can hold, so none are wasted. */
+/**
+ * How often blocked queues ask again. A tenant's budget refills with the clock, up to a cap (`expression/budget.ts`). In this time it gains 20,000
+ * steps, and one that blocks events is more than 62,500 below its cap, so the wait wastes none. From de4980f81.
+ */
 const retryMs = 20;
 
-/** An item counts as this part of a delivery in the turn of its tenant, so that a backlog shrinks faster than the senders can fill it. */
-const itemWeight = 0.5;
+/**
+ * A tenant has a number of deliveries in each turn of the event loop. A new event counts as one, and running a queued one as this much, so a queue
+ * shrinks faster than senders can fill it. From ccdbab0da, which records no measurement for the value.
+ */
+const deliveriesPerItem = 0.5;
 
-/** The backlogs of each tenant that have items, in the order of their turns. */
+/** The queues of each tenant that have items, in round-robin order. A tenant has an entry exactly while its next round is planned. */
 const waitingQueues = new WeakMap<TenantQuota, Set<Queue>>();
 
-/** The events of one rule that wait for the steps of their tenant, in order. The rules of a tenant take turns. */
+/**
+ * The plain events of one rule that wait, in order, until their tenant has steps again. It is stages 2 and 7 in the comment of `RunningRule`.
+ *
+ * An evaluation that exhausts the tenant's budget fails halfway, so an event begins only while the budget is well filled. It waits here and not
+ * in the bus, because here its bytes count in the tenant's memory quota. Acknowledged events are refused instead, and wait at their senders.
+ *
+ * - Empty: its user runs events directly, unless `isBusy`.
+ * - Blocked: `mayRun` is false. No signal says that steps are back, so one timer for each tenant polls.
+ * - Ready: the tenant's queues run one item each, round-robin, so that a flooded rule starves no other.
+ *
+ * Unlike `KeyQueue`, it holds no timers back, or a flood would stop all alarms. See docs/decisions/0071-share-of-rules.md.
+ */
 export class TenantQueue<Item> implements Queue {
   readonly #deps: TenantQueueDeps<Item>;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
@@ -64,7 +81,7 @@ export class TenantQueue<Item> implements Queue {
     const queues = waitingQueues.get(quota);
     if (queues !== undefined) return void queues.add(this);
     waitingQueues.set(quota, new Set([this]));
-    return runLater(clock, quota);
+    return retryLater(clock, quota);
   }
 
   /** False if it is empty, or must go on waiting. */
@@ -92,11 +109,12 @@ export class TenantQueue<Item> implements Queue {
   }
 }
 
-function runLater(clock: Clock, quota: TenantQuota): void {
-  clock.setTimer(after(clock.now(), retryMs), () => runInTurn(clock, quota));
+function retryLater(clock: Clock, quota: TenantQuota): void {
+  clock.setTimer(after(clock.now(), retryMs), () => planRound(clock, quota));
 }
 
-function runInTurn(clock: Clock, quota: TenantQuota): void {
+/** Runs items in the tenant's next time slice, until that is full or no queue is ready. Blocked queues come first in the round after it. */
+function planRound(clock: Clock, quota: TenantQuota): void {
   const turns = tenantTurnsOf(clock);
   const { tenant } = quota.budget;
   turns.run(tenant, () => {
@@ -107,13 +125,13 @@ function runInTurn(clock: Clock, quota: TenantQuota): void {
       if (turns.isFull(tenant)) break;
       queues.delete(queue);
       if (queue.runOne()) {
-        turns.count(tenant, itemWeight);
+        turns.count(tenant, deliveriesPerItem);
         queues.add(queue);
       } else if (queue.size > 0) blocked.push(queue);
     }
     const next = new Set([...blocked, ...queues]);
     if (next.size === 0) return void waitingQueues.delete(quota);
     waitingQueues.set(quota, next);
-    return queues.size > 0 ? runInTurn(clock, quota) : runLater(clock, quota);
+    return queues.size > 0 ? planRound(clock, quota) : retryLater(clock, quota);
   });
 }

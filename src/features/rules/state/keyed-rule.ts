@@ -80,9 +80,9 @@ export class KeyedRule {
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
   /** The events that have reached this node as the owner of their keys, and wait for steps. */
-  readonly #backlog: TenantQueue<ForwardedEvent> | KeyQueue;
-  /** The same for a rule of the operator. */
-  readonly #queue: KeyQueue | undefined;
+  readonly #queue: TenantQueue<ForwardedEvent> | KeyQueue;
+  /** The same queue if the rule is the operator's. Only then may nothing overtake its events. */
+  readonly #keyQueue: KeyQueue | undefined;
   readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
@@ -92,8 +92,8 @@ export class KeyedRule {
     const { name } = given;
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
-    this.#backlog = this.#createBacklog();
-    this.#queue = this.#backlog instanceof KeyQueue ? this.#backlog : undefined;
+    this.#queue = this.#createQueue();
+    this.#keyQueue = this.#queue instanceof KeyQueue ? this.#queue : undefined;
     const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
     this.role = { name, slots: role.slots, strict: given.strict === true };
     this.#role =
@@ -103,7 +103,7 @@ export class KeyedRule {
             placed: cluster.placement.join(role),
             call: (request) => cluster.placement.call({ role: name, ...request }),
           };
-    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#queue }, plan);
+    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#keyQueue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
     const judge = (events: readonly ForwardedEvent[]): ChangeAnswer =>
@@ -161,11 +161,11 @@ export class KeyedRule {
     const taken = { key, event, takenMs: this.#findTakenMs(id), id };
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
-    if (isAway) this.#queue?.take(key);
+    if (isAway) this.#keyQueue?.flush(key);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn, !isAway);
     }
-    if (this.#mustWait(taken)) this.#backlog.add(taken, messageToHeapBytes(event));
+    if (this.#mustWait(taken)) this.#queue.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
     state.writeIfMany();
     return undefined;
@@ -276,11 +276,11 @@ export class KeyedRule {
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
     const isIdle = (): boolean => this.#forwarder.isIdle && this.#questions?.isIdle !== false;
-    while ((!isIdle() || state.outbox.size + this.#backlog.size > 0) && clock.now() < untilMs) {
+    while ((!isIdle() || state.outbox.size + this.#queue.size > 0) && clock.now() < untilMs) {
       await sleep(clock, 10);
     }
     this.#stopAnswers?.();
-    this.#backlog.drop();
+    this.#queue.drop();
     state.outbox.stop();
     state.time.stop();
     for (const index of this.#slots.keys()) this.#flush(index);
@@ -292,7 +292,7 @@ export class KeyedRule {
   /** Deletes all that this node has of the rule. */
   erase(): Promise<void> {
     this.#stopAnswers?.();
-    this.#backlog.drop();
+    this.#queue.drop();
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
@@ -300,14 +300,14 @@ export class KeyedRule {
 
   /** The events of a tenant have waited for its steps already. */
   #mustWait(taken: ForwardedEvent): boolean {
-    return this.#queue?.mustWait(taken) ?? this.#backlog.size > 0;
+    return this.#keyQueue?.mustWait(taken) ?? this.#queue.size > 0;
   }
 
   #findReadSlots(): readonly OwnedSlot[] {
     return [...this.#slots.values()].filter(({ isRead }) => isRead);
   }
 
-  #createBacklog(): TenantQueue<ForwardedEvent> | KeyQueue {
+  #createQueue(): TenantQueue<ForwardedEvent> | KeyQueue {
     const { quota } = this.#deps;
     const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
     if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
@@ -348,7 +348,7 @@ export class KeyedRule {
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
     // Later events go to the next owner at once, and would overtake these.
-    this.#queue?.takeAll((key) => this.#role.placed.slotOf(key) === index, slot);
+    this.#keyQueue?.flushAll((key) => this.#role.placed.slotOf(key) === index, slot);
     this.state.releaseHeld(slot);
     this.state.writeForOthers(slot);
   }
@@ -403,7 +403,7 @@ export class KeyedRule {
         ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
       );
     }
-    if (request[0] !== 'describe') this.#queue?.take(key, slot);
+    if (request[0] !== 'describe') this.#keyQueue?.flush(key, slot);
     const known = store.find(slot, key);
     if (request[0] === 'describe') {
       const pending = slot.pending.all().filter((one) => one.key === key).length;
@@ -472,7 +472,7 @@ export class KeyedRule {
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
     const { quota, scheduler } = this.#deps;
     // If events of the key are left, the rule must yield.
-    this.#queue?.takeSome(key, slot);
+    this.#keyQueue?.flushUntilYield(key, slot);
     // The quota of a tenant, and the steps of a turn, can run low within one call.
     return isFirst || quota !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
@@ -480,9 +480,9 @@ export class KeyedRule {
   /** The newer report for which one is skipped may be its own repetition on a new connection. That must still count, so the id leaves `ids`. */
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent, ids: Set<string>): void {
     const { event, id } = taken;
-    const backlog = this.#backlog;
-    const mustWait = id === undefined && (backlog instanceof KeyQueue ? backlog.mustWait(taken) : backlog.isBusy);
-    if (mustWait) backlog.add(taken, messageToHeapBytes(event));
+    const queue = this.#queue;
+    const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(taken) : queue.isBusy);
+    if (mustWait) queue.add(taken, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
     else if (!this.state.take(slot, taken) && id !== undefined) ids.delete(id);
   }
@@ -545,7 +545,7 @@ export class KeyedRule {
     const index = placed.slotOf(key);
     const slot = state.slot(index);
     const nowMs = state.time.now();
-    const keepsTime = this.#queue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
+    const keepsTime = this.#keyQueue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
     const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
     // The caller writes the changes, perhaps together with its answer.
     if (owned !== undefined) return void state.take(owned, taken);

@@ -47,19 +47,42 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput, al
 /** 98126cf8 knows no delayed output, and would run all actions again. For a change with these fields it runs none, and writes no history. */
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
+// Each value names the commit that chose it. None of those records a measurement for the value.
+/** How often an operator's rule asks again whether its next output may begin (bbabce87a). */
 const pauseRetryMs = 2;
-/** After this number of actions that wait, a tenant's rule pauses until the next turn, write or end of an action. Only then do their requests show. */
+/**
+ * A tenant's rule begins this many actions that wait, and then yields until the next turn, write or end of an action. Only then does
+ * `hasWaitingRequest` know of their requests. Without it, thousands would begin only to wait for one server (9fc68875d).
+ */
 const begunAtOnce = 2;
-/** Running actions get more capacity than waiting ones, because a lack of it delays an output. */
+/** Running outputs may take this many times the heap of queued ones. At their limit an output is delayed, and at the other it only stays encoded (09e49e903). */
 const begunFactor = 4;
-/** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no capacity. */
+/** From this fill on, outputs are decoded beyond the bytes of a turn, because the rule would soon have to refuse events (667110f51). */
 const slicedFillMax = 0.75;
-/** Timers stop at half of the capacity, and must not wait for delayed outputs. */
+/** Timers stop at half of the capacity. Delayed outputs stay below that, so that they cannot stop them (15b15ab21). */
 const delayedFillMax = 0.4;
+/** For each byte that a rule holds, it leaves at least this much of its tenant's capacity to the other rules (8282f1447). */
+const reserveFactorMin = 1 / 8;
+/** The capacity, in outputs (ed3329aed) and in bytes (bd8d796f8). At either limit the rule takes no further events. */
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
-/** Keeps each output as a record until its actions have ended, so that the next owner can run them again. */
+/**
+ * The transactional outbox of a rule. It is stage 8 in the comment of `RunningRule`.
+ *
+ * A node can die between raising an alarm and sending its mail. So an output is a record in the same write as the change that has caused it, and
+ * stays until its actions have ended. The next owner of the *slot*, which is a group of keys that move together, runs the records that it finds.
+ * So actions run at least once, and each time with the same id. An output is:
+ *
+ * 1. Unconfirmed (`add`, `adopt`): the write of its slot is open. No action runs for a change that could still be lost.
+ * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and steps. Beyond `capacity.decodedBytes` it waits encoded.
+ * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they sent.
+ * 4. Ended (`#finish`): it waits until the earlier outputs of its key have ended too.
+ * 5. Finished: it no longer counts, and the second `sweep` from now deletes its record.
+ *
+ * A message that `every` holds back (`delay`) waits in `delayed`, and enters state 1 when it is due. When a slot leaves this node (`released`), its
+ * outputs are forgotten here, and their records stay for the next owner.
+ */
 export class Outbox {
   readonly delayed: DelayedOutputs;
   readonly #deps: OutboxDeps;
@@ -67,13 +90,14 @@ export class Outbox {
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
   #bytes = 0;
+  /** The heap of the outputs that wait decoded. */
   #decodedBytes = 0;
   /** The heap of the outputs whose actions run. */
   #begunBytes = 0;
   /** The running actions that count for `concurrencyMax`. */
   #running = { count: 0 };
   #finished: PendingOutput[] = [];
-  #older: PendingOutput[] = [];
+  #sweptOnce: PendingOutput[] = [];
   #isStopped = false;
   #isRetryPlanned = false;
   #isTurnPlanned = false;
@@ -110,7 +134,7 @@ export class Outbox {
     if (outputs === undefined) return false;
     // The event with the most hops must always fit, see `findFillMax`.
     if (fillMax > 1) return outputs.fill >= fillMax;
-    return outputs.bytes + Math.max(1 / fillMax - 1, 1 / 8) * this.#bytes >= outputs.bytesMax;
+    return outputs.bytes + Math.max(1 / fillMax - 1, reserveFactorMin) * this.#bytes >= outputs.bytesMax;
   }
 
   /** Adds an output to the next write of its slot. Throws `invalid-value`. */
@@ -118,7 +142,7 @@ export class Outbox {
     const stored: StoredOutput = [key, slot.outputCount, output];
     const value = writeList(this.#deps.codec, stored);
     slot.changes.push({ key: outputMark + output.id, value });
-    this.#hold(slot, stored, value);
+    this.#addUnconfirmed(slot, stored, value);
     this.delayed.contradict(key, output.output);
   }
 
@@ -136,9 +160,10 @@ export class Outbox {
 
   /** Takes the record of an earlier owner. */
   adopt(slot: OwnedSlot, record: Uint8Array): void {
-    this.#hold(slot, this.#read(record), record);
+    this.#addUnconfirmed(slot, this.#read(record), record);
   }
 
+  /** The write with these outputs is confirmed. Links each to the one before it of its key, for `#finish`, and queues it. */
   confirmed(outputs: readonly PendingOutput[]): void {
     for (const output of outputs.toSorted((left, right) => left.number - right.number)) {
       const last = output.slot.lastOutputs.get(output.key);
@@ -155,15 +180,15 @@ export class Outbox {
     // One at a time is a promise of order.
     if (this.#deps.concurrencyMax === 1) return;
     this.#running = { count: 0 };
-    if (this.#queue.size > 0) this.#runLater();
+    if (this.#queue.size > 0) this.#retryLater();
   }
 
   /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
   sweep(): boolean {
-    for (const { slot, id } of this.#older) slot.changes.push({ key: outputMark + id, value: undefined });
-    this.#older = this.#finished;
+    for (const { slot, id } of this.#sweptOnce) slot.changes.push({ key: outputMark + id, value: undefined });
+    this.#sweptOnce = this.#finished;
     this.#finished = [];
-    return this.#older.length > 0;
+    return this.#sweptOnce.length > 0;
   }
 
   released(slot: OwnedSlot): void {
@@ -187,7 +212,7 @@ export class Outbox {
     return [key, number, alarm === undefined ? output : { ...output, output: alarm }];
   }
 
-  #hold(slot: OwnedSlot, { 0: key, 1: number, 2: output }: StoredOutput, record: Uint8Array): void {
+  #addUnconfirmed(slot: OwnedSlot, { 0: key, 1: number, 2: output }: StoredOutput, record: Uint8Array): void {
     const decodedBytes = record.length > smallRecordBytes ? messageToHeapBytes(output) : record.length * decodedFactor;
     const fits = this.#decodedBytes + decodedBytes <= this.#deps.capacity.decodedBytes;
     if (fits) this.#decodedBytes += decodedBytes;
@@ -236,6 +261,7 @@ export class Outbox {
     if (this.#deps.quota !== undefined) this.#deps.quota.outputs.bytes += bytes;
   }
 
+  /** The reasons to wait whose end nobody signals, so `#retryLater` polls them. */
   #mustWait(): boolean {
     const { quota, outputScheduler, isHeld, hasWaitingRequest } = this.#deps;
     if (isHeld?.() === true || quota?.suspension.isOn === true) return true;
@@ -259,7 +285,7 @@ export class Outbox {
       const pending = this.#queue.peek();
       if (pending === undefined) break;
       if (this.#mustWait()) {
-        this.#runLater();
+        this.#retryLater();
         break;
       }
       if (begunCount >= begunAtOnce && this.#deps.quota !== undefined) {
@@ -284,7 +310,7 @@ export class Outbox {
     const output = this.#takeOutput(pending);
     const running = this.#deps.run(outputs?.attach(output) ?? output);
     if (running === undefined) this.#finishWhenKept(pending, outputs);
-    else void this.#await(pending, running, outputs);
+    else void this.#awaitActions(pending, running, outputs);
     return running !== undefined;
   }
 
@@ -297,7 +323,7 @@ export class Outbox {
     });
   }
 
-  #runLater(): void {
+  #retryLater(): void {
     if (this.#isRetryPlanned) return;
     const { clock, outputScheduler } = this.#deps;
     this.#isRetryPlanned = true;
@@ -307,7 +333,7 @@ export class Outbox {
     });
   }
 
-  async #await(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
+  async #awaitActions(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
     const counted = this.#running;
     counted.count += 1;
     this.#begunBytes += pending.decodedBytes;
