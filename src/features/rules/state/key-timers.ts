@@ -1,6 +1,6 @@
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyQueue } from '../scheduling/key-queue.js';
-import { keyCostBytes } from '../scheduling/load-queue.js';
+import { keyCostBytes } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import type { KeyStore, KeyStoreDeps } from './key-store.js';
 import type { Outbox } from './outbox.js';
@@ -33,7 +33,7 @@ export class KeyTimers {
     this.#deps = deps;
   }
 
-  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because its `LoadQueue` makes the next one. */
+  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because `NodeTurn.readDue` makes the next one. */
   get nextMs(): number {
     return this.#isBehind ? Infinity : this.#findDueMs();
   }

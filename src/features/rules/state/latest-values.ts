@@ -3,7 +3,7 @@ import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
 import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
-import { keyCostBytes } from '../scheduling/load-queue.js';
+import { keyCostBytes } from '../scheduling/node-turn.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';

@@ -7,7 +7,6 @@ import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
-import type { LoadQueue } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
@@ -86,7 +85,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
 export class Outbox {
   readonly delayed: DelayedOutputs;
   readonly #deps: OutboxDeps;
-  readonly #loadQueue: LoadQueue;
+  readonly #turn: NodeTurn;
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
   #bytes = 0;
@@ -104,7 +103,7 @@ export class Outbox {
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
-    this.#loadQueue = NodeTurn.of(deps.clock).due;
+    this.#turn = NodeTurn.of(deps.clock);
     this.delayed = new DelayedOutputs({
       clock: deps.clock,
       count: (bytes) => this.#count(bytes),
@@ -273,7 +272,7 @@ export class Outbox {
   }
 
   #runNext(): void {
-    if (this.#queue.size > 0) this.#loadQueue.begin(this.#runSome);
+    if (this.#queue.size > 0) this.#turn.readDue(this.#runSome);
   }
 
   /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */

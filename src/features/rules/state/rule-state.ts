@@ -10,8 +10,7 @@ import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { KeyQueue } from '../scheduling/key-queue.js';
-import { keyCostBytes } from '../scheduling/load-queue.js';
-import { NodeTurn } from '../scheduling/node-turn.js';
+import { keyCostBytes, NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { stateKeyOf } from './alarm-topic.js';
@@ -109,7 +108,7 @@ export class RuleState {
         return dueMs + (deps.openUptime?.().findDelayMs(waitMs, overdueMs, isDisconnected(cause?.value)) ?? 0);
       },
     };
-    const wake = (): void => NodeTurn.of(deps.clock).due.begin(this.#wakeSome);
+    const wake = (): void => NodeTurn.of(deps.clock).readDue(this.#wakeSome);
     this.time = new RuleTime(
       deps.clock,
       deps.quota ? tenantTurnsOf(deps.clock).toTimedWork(deps.quota.budget.tenant, wake) : wake,
@@ -426,7 +425,7 @@ export class RuleState {
 
   /** Keys are read a few in each turn of the event loop, or when an event needs them. */
   planLoad(): void {
-    NodeTurn.of(this.#deps.clock).loads.add(this.#loadSome);
+    NodeTurn.of(this.#deps.clock).load(this.#loadSome);
   }
 
   /** Takes the latest values that an owner has sent. They are read like keys. */
