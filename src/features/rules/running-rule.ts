@@ -95,6 +95,8 @@ type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | un
  * created -> `run` -> running -> `unsubscribe` -> draining -> `stop` -> stopped
  *
  * Each further `run` replaces the version. Queues outlive versions, and a waiting event meets the version that runs when its turn comes.
+ * If `from` changes, the operator's gate is drained first, and the events that wait for facts are dropped.
+ *
  * A running rule can be paused, by a person or by the suspension of its tenant. It stays subscribed, drops its events at stage 4, and its timers
  * stand still. That has nothing to do with long work that pauses.
  */
