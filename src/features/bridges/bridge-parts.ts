@@ -1,5 +1,4 @@
 import type { Clock } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
 import type { LimitedLog } from '../../base/limited-log.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
@@ -11,23 +10,8 @@ import type { Concerns } from '../../host/concerns.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
+import type { AppendQueue, AppendResult, NewRecord, StoreBatch } from '../../state/streams/api/engine.js';
 import type { Sinks } from '../../state/sinks/api.js';
-
-/** A record for a queue or its dead letters. */
-export interface QueueRecord {
-  readonly topic: string;
-  readonly source: string;
-  readonly id: string;
-  readonly key: string | undefined;
-  readonly headers: Readonly<Record<string, string>>;
-  /** The result of `Queues.encode`. */
-  readonly value: Uint8Array;
-  /** Another node may have stored it already. */
-  readonly mayRepeat?: boolean;
-}
-
-/** The records that a stream did not take, by their index. */
-export type Refusals = ReadonlyMap<number, ClusterError>;
 
 /** A queue whose leader is this node. */
 export interface QueueLeader {
@@ -56,13 +40,13 @@ export interface Queues extends Pick<Streams, 'open'> {
   findLeader(stream: string): QueueLeader | undefined;
   listen(onChange: () => void): Unlisten;
   encode(value: unknown): Uint8Array;
-  /** With `mayRepeat`, ids that the stream has are not stored again. Without it, the leader does not look. `isRetried` names the errors that the caller retries. */
-  append(
+  createAppendQueue(stream: string, store: StoreBatch): AppendQueue;
+  /** If this node is the leader, stores records without looking whether it has their ids. Otherwise `elsewhere` does it, by default with one call. */
+  appendNew(
     stream: string,
-    records: readonly QueueRecord[],
-    mayRepeat: boolean,
-    isRetried?: (error: unknown) => boolean,
-  ): Promise<Refusals>;
+    records: readonly NewRecord[],
+    elsewhere?: () => Promise<readonly AppendResult[]>,
+  ): Promise<readonly AppendResult[]>;
 }
 
 /** The id of a record that is finished, and why if it was not delivered. */

@@ -42,13 +42,14 @@ export class DeadLetters {
     await this.#defining;
     // A stream stores an id once, and a replayed message can fail again.
     const id = `${letter.id ?? newId()} ${newId()}`;
-    const record = { topic, source, key, id, value: queues.encode(letter.value) };
+    const value = queues.encode(letter.value);
+    const write = (headers: StreamEvent['headers']): Promise<unknown> =>
+      this.#writer.write({ topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } });
     try {
-      await this.#writer.write({ ...record, headers: { ...letter.headers, [reasonHeader]: reason } });
+      await write({ ...letter.headers, [reasonHeader]: reason });
     } catch (error) {
       if (readField(error, 'code') !== 'too-large') throw error;
-      const headers = { ...cutHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` };
-      await this.#writer.write({ ...record, headers });
+      await write({ ...cutHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` });
     }
     log.warn('a bridge has given up a message; it is in the dead letters', {
       bridge,

@@ -19,7 +19,7 @@ export class Deliveries {
   }
 
   /** Resolves with the receipt of a message. After `timeoutMs` it rejects, with the words of the server if the bridge cannot write. */
-  async wait(id: string, stored: Promise<void> | undefined, timeoutMs: number): Promise<void> {
+  async wait(id: string, stored: Promise<unknown> | undefined, timeoutMs: number): Promise<void> {
     const { clock, name } = this.#parts;
     const delivered = new Pending();
     this.#awaited.set(id, delivered);

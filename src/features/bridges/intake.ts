@@ -178,7 +178,8 @@ export class Intake {
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
-      const stored = this.#writerOf(part).write({ topic, source, id, key, headers, value, mayRepeat });
+      const head = { source, id, key, headers, edge: undefined, missed: undefined };
+      const stored = this.#writerOf(part).write({ topic, value, head }, mayRepeat);
       // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.
       if (isReport) return stored;
       return mayRepeat ? this.#acknowledgeKept(id, stored) : this.#acknowledge(id, stored);
@@ -208,7 +209,7 @@ export class Intake {
   }
 
   /** Rejects with `deadline-exceeded` only if the queue has the message. */
-  async #acknowledgeKept(id: string, stored: Promise<void>): Promise<void> {
+  async #acknowledgeKept(id: string, stored: Promise<unknown>): Promise<void> {
     const { ackTimeoutMs, name } = this.#file;
     const acknowledged = this.#acknowledge(id, stored);
     // It is awaited only if the queue answers in time.
@@ -219,7 +220,7 @@ export class Intake {
     await acknowledged;
   }
 
-  #acknowledge(id: string, stored: Promise<void> | undefined): Promise<unknown> | undefined {
+  #acknowledge(id: string, stored: Promise<unknown> | undefined): Promise<unknown> | undefined {
     const { ack, ackTimeoutMs } = this.#file;
     if (ack === 'stored') return stored;
     if (ack === 'received') {

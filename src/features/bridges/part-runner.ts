@@ -228,14 +228,11 @@ export class PartRunner {
       .filter((letter) => !isReceived(letter))
       .map(({ topic, source, id = '', key, headers, value }) => ({
         topic,
-        source,
-        id,
-        key,
-        headers,
         value: queues.encode(value),
+        head: { source, id, key, headers, edge: undefined, missed: undefined },
       }));
-    const [refusal] = (await queues.append(queueName(name, this.#part), records, false)).values();
-    if (refusal !== undefined) throw refusal;
+    const results = await queues.appendNew(queueName(name, this.#part), records);
+    for (const result of results) if ('error' in result) throw result.error;
     await this.#receiver.replay(letters.filter(isReceived));
     if (this.#isStopped) throw new ClusterError('unavailable', `bridge ${name} has moved or changed: replay again`);
   }

@@ -1,31 +1,26 @@
 import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.js';
-import { isBadMessage, isTransient } from '../../base/failures.js';
-import { Pending } from '../../base/pending.js';
+import { isBadMessage } from '../../base/failures.js';
 import { retryWhile } from '../../base/time/retry.js';
-import type { BridgeParts, QueueRecord, Refusals } from './bridge-parts.js';
+import type { AppendQueue, AppendResult, NewRecord } from '../../state/streams/api/engine.js';
+import type { BridgeParts } from './bridge-parts.js';
 
-/** Records that are stored together. */
-interface Group {
-  readonly records: QueueRecord[];
-  readonly done: Pending<Refusals>;
-  bytes: number;
-}
+type Results = readonly AppendResult[];
 
-const groupRecordsMax = 4096;
-const groupBytesMax = 1024 * 1024;
 /** What waits in memory while the queue is away or slow. More is refused. */
 const waitingMax = 200_000;
 const waitingBytesMax = 128 * 1024 * 1024;
 /** Like a bad message, these end the attempts: the queue is there, and refuses. */
 const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'disk-failed', 'invalid-options']);
 
-/** Brings records to one queue, in order. It keeps them while the queue changes its leader. */
+/** Adds the limits and counters of a bridge to an `AppendQueue`. Most events have no publisher that would repeat them, so it retries until it is stopped. */
 export class QueueWriter {
   readonly #stream: string;
   readonly #parts: BridgeParts;
-  readonly #groups: Group[] = [];
+  readonly #queue: AppendQueue;
+  #count = 0;
   #bytes = 0;
-  #writing: Promise<void> | undefined;
+  /** The number of waiting records up to the last one that the stream may have already. */
+  #doubtful = 0;
   #newest: Promise<unknown> | undefined;
   #clearConcern: (() => void) | undefined;
   #isStopped = false;
@@ -33,10 +28,11 @@ export class QueueWriter {
   constructor(stream: string, parts: BridgeParts) {
     this.#stream = stream;
     this.#parts = parts;
+    this.#queue = parts.queues.createAppendQueue(stream, (records, send) => this.#store(records, send));
   }
 
-  /** Resolves when the record is stored. Throws `overloaded`. */
-  write(record: QueueRecord): Promise<void> {
+  /** Resolves when the record is stored. Throws `overloaded`. With `mayRepeat`, another node may have stored it already. */
+  write(record: NewRecord, mayRepeat = false): Promise<unknown> {
     const { intake } = this.#parts;
     if (intake.arriving >= waitingMax || this.#bytes >= waitingBytesMax) {
       throw new ClusterError(
@@ -44,28 +40,23 @@ export class QueueWriter {
         `${intake.arriving} messages wait for the queue ${this.#stream}: check its node and its disk`,
       );
     }
-    const bytes = record.value.length;
-    let group = this.#groups.at(-1);
-    if (group === undefined || group.records.length >= groupRecordsMax || group.bytes + bytes > groupBytesMax) {
-      group = { records: [], done: new Pending(), bytes: 0 };
-      this.#groups.push(group);
-      this.#newest = group.done.promise;
-    }
-    const index = group.records.push(record) - 1;
-    group.bytes += bytes;
-    this.#bytes += bytes;
     intake.arriving += 1;
-    this.#writing ??= this.#writeAll();
-    return group.done.promise.then((refusals) => throwRefusal(refusals, index));
+    this.#count += 1;
+    this.#bytes += record.value.length;
+    if (mayRepeat) this.#doubtful = this.#count;
+    this.#newest = this.#queue.append(record);
+    return this.#newest;
   }
 
   /** Resolves when the records that it has now are stored or refused, however many follow. */
   async flushed(): Promise<void> {
-    await this.#newest;
+    await Promise.allSettled([this.#newest]);
   }
 
   async drained(): Promise<void> {
-    await this.#writing;
+    const newest = this.#newest;
+    await this.flushed();
+    if (this.#newest !== newest) await this.drained();
   }
 
   /** Gives up what is not stored. */
@@ -74,28 +65,26 @@ export class QueueWriter {
     this.#clearConcern?.();
   }
 
-  async #writeAll(): Promise<void> {
+  async #store(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
     const { intake, log, name: bridge } = this.#parts;
-    // Records of the same turn go together.
-    await Promise.resolve();
-    for (let group = this.#groups.shift(); group !== undefined; group = this.#groups.shift()) {
-      const refusals = await this.#store(group.records);
-      this.#bytes -= group.bytes;
-      intake.arriving -= group.records.length;
-      intake.missed += refusals.size;
-      const [error] = refusals.values();
-      if (error !== undefined) {
-        log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.size, error: error.message });
-      }
-      this.#showDiskFault(refusals);
-      group.done.resolve(refusals);
+    const results = await this.#retry(records, send);
+    const refusals = resultsToErrors(results);
+    for (const { value } of records) this.#bytes -= value.length;
+    this.#count -= records.length;
+    this.#doubtful = Math.max(0, this.#doubtful - records.length);
+    intake.arriving -= records.length;
+    intake.missed += refusals.length;
+    const [error] = refusals;
+    if (error !== undefined) {
+      log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.length, error: error.message });
     }
-    this.#writing = undefined;
+    this.#showDiskFault(refusals);
+    return results;
   }
 
-  #showDiskFault(refusals: Refusals): void {
+  #showDiskFault(refusals: readonly ClusterError[]): void {
     const { concerns, name } = this.#parts;
-    const fault = [...refusals.values()].find(({ code }) => code === 'disk-full' || code === 'disk-failed');
+    const fault = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
     if (fault === undefined || this.#isStopped) return this.#clearConcern?.();
     this.#clearConcern = concerns.raise({
       check: 'bridge',
@@ -106,18 +95,16 @@ export class QueueWriter {
     });
   }
 
-  async #store(records: readonly QueueRecord[]): Promise<Refusals> {
+  async #retry(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
     const { queues, clock, log, name: bridge } = this.#parts;
-    const refuseAll = (error: unknown): Refusals =>
-      new Map(records.map((_, index) => [index, ClusterError.from(error, 'unavailable')]));
-    const mayRepeat = records.some((record) => record.mayRepeat === true);
+    const refuseAll = (error: unknown): Results =>
+      records.map(() => ({ error: ClusterError.from(error, 'unavailable') }));
     const plan = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
     const ended = await retryWhile(clock, plan, async (attempt) => {
-      const refusals = await queues
-        .append(this.#stream, records, mayRepeat || attempt > 1, isTransient)
-        .catch(refuseAll);
-      const passing = [...refusals.values()].find((error) => !isBadMessage(error) && !refusalCodes.has(error.code));
-      if (passing === undefined) return refusals;
+      const isNew = attempt === 1 && this.#doubtful === 0;
+      const results = await (isNew ? queues.appendNew(this.#stream, records, send) : send()).catch(refuseAll);
+      const passing = resultsToErrors(results).find((error) => !isBadMessage(error) && !refusalCodes.has(error.code));
+      if (passing === undefined) return results;
       if (attempt === 130) {
         log.warn('messages wait in memory for the queue of a bridge', { bridge, error: passing.message });
       }
@@ -127,7 +114,6 @@ export class QueueWriter {
   }
 }
 
-function throwRefusal(refusals: Refusals, index: number): void {
-  const error = refusals.get(index);
-  if (error !== undefined) throw error;
+function resultsToErrors(results: Results): readonly ClusterError[] {
+  return results.filter((result) => 'error' in result).map(({ error }) => error);
 }

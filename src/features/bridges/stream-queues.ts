@@ -1,7 +1,8 @@
-import type { QueueLeader, QueueRecord, Queues, Refusals } from './bridge-parts.js';
+import type { QueueLeader, Queues } from './bridge-parts.js';
 import { ClusterError } from '../../base/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
+  type AppendResult,
   batchesToPieces,
   EventReader,
   findLogLag,
@@ -36,31 +37,27 @@ export function createQueues(streams: NodeStreams): Queues {
         if (name.startsWith('bridge.')) onChange();
       }),
     encode: (value) => codec.encode(value),
-    append: async (name, records, mayRepeat, isRetried) => {
-      const hosted = mayRepeat ? undefined : local?.findHosted(name);
-      if (hosted !== undefined) return writeHere(hosted, records);
-      const results = await streams.hostOf(name).append(name, records.map(toNewRecord), { isRetried });
-      return new Map(results.flatMap((result, index) => ('error' in result ? [[index, result.error]] : [])));
+    createAppendQueue: (name, store) => streams.createAppendQueue(name, store),
+    appendNew: (name, records, elsewhere = () => streams.hostOf(name).append(name, records)) => {
+      const hosted = local?.findHosted(name);
+      return hosted === undefined ? elsewhere() : writeHere(hosted, records);
     },
   };
 }
 
-/** Needs neither the index of ids nor a promise for each record. */
-async function writeHere({ leader }: HostedStream, records: readonly QueueRecord[]): Promise<Refusals> {
-  const refusals = new Map<number, ClusterError>();
-  records.forEach((record, index) => {
+/** Needs no index of ids. Nobody reads the receipts, so all records share that of the last one. */
+async function writeHere({ leader }: HostedStream, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+  const receipt = { sequence: 0, repeated: false };
+  const results = records.map((record) => {
     try {
-      leader.write(toNewRecord(record));
+      receipt.sequence = leader.write(record);
+      return receipt;
     } catch (error) {
-      refusals.set(index, ClusterError.from(error, 'disk-failed'));
+      return { error: ClusterError.from(error, 'disk-failed') };
     }
   });
   await leader.stored();
-  return refusals;
-}
-
-function toNewRecord({ topic, value, source, id, key, headers }: QueueRecord): NewRecord {
-  return { topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } };
+  return results;
 }
 
 function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStreams): QueueLeader {

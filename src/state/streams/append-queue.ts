@@ -34,6 +34,19 @@ interface Tries extends AppendWishes {
   unknown?: ClusterError;
 }
 
+/** Stores one batch, with as many attempts as it takes. Each `attempt` is one call to the leader of that moment. */
+export type StoreBatch = (
+  records: readonly NewRecord[],
+  attempt: () => Promise<readonly AppendResult[]>,
+) => Promise<readonly AppendResult[]>;
+
+interface QueueOptions {
+  /** The writer sends failed records again, in order. The queue still follows a failover, which the writer then does not see. */
+  readonly writerRetries?: boolean;
+  /** Gets every record, and replaces the retries of the queue. The writer MUST then limit the records that wait. */
+  readonly store?: StoreBatch;
+}
+
 /**
  * Sends records to the leader of a stream in the order in which they were appended. While one call is on its way, the next records are collected for
  * the one after it.
@@ -42,6 +55,7 @@ export class AppendQueue {
   readonly #stream: string;
   readonly #parts: NodeStreamParts;
   readonly #writerRetries: boolean;
+  readonly #store: StoreBatch | undefined;
   /** Found out by the first record, and again after each failure, because the stream may have got followers. */
   #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
@@ -51,11 +65,15 @@ export class AppendQueue {
   /** The looks go on until one finds no call, so a busy stream sets no timer for each. */
   #cancelLooks: CancelTimer | undefined;
 
-  /** `writerRetries`: the writer sends failed records again, in order. The queue still follows a failover, which the writer then does not see. */
-  constructor(stream: string, parts: NodeStreamParts, { writerRetries = false } = {}) {
+  constructor(
+    stream: string,
+    parts: NodeStreamParts,
+    { store, writerRetries = store !== undefined }: QueueOptions = {},
+  ) {
     this.#stream = stream;
     this.#parts = parts;
     this.#writerRetries = writerRetries;
+    this.#store = store;
   }
 
   append(record: NewRecord): Promise<AppendReceipt> {
@@ -77,6 +95,7 @@ export class AppendQueue {
 
   /** Returns `undefined` if the record must wait for a batch. */
   #appendAlone(record: NewRecord): Promise<AppendReceipt> | undefined {
+    if (this.#store !== undefined) return undefined;
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
     try {
       const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
@@ -105,7 +124,7 @@ export class AppendQueue {
       const records = batch.map(({ record }) => record);
       const tries: Tries = { records, beatOf, isBrief, isRetried: this.#isRetried };
       try {
-        const results = await this.#sendBatch(tries);
+        const results = await (this.#store?.(records, () => this.#attempt(tries)) ?? this.#sendBatch(tries));
         batch.forEach(({ resolve, reject }, index) => {
           const result = results[index];
           if (result === undefined) reject(tooFew());
@@ -153,6 +172,15 @@ export class AppendQueue {
         this.#asked = undefined;
       }
     });
+  }
+
+  async #attempt(tries: Tries): Promise<readonly AppendResult[]> {
+    this.#hasCopies = this.#parts.hasCopies(this.#stream);
+    try {
+      return await this.#call(tries);
+    } finally {
+      this.#asked = undefined;
+    }
   }
 
   #call(tries: Tries): Promise<readonly AppendResult[]> {

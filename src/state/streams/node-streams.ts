@@ -25,6 +25,7 @@ import { AloneTurns } from './consumers/alone-turns.js';
 import { isDiskError } from './copies/disk-trouble.js';
 import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
+import { AppendQueue, type StoreBatch } from './append-queue.js';
 import { createBacklogStreams } from './backlog-streams.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
 import { KeptAppends } from './kept-appends.js';
@@ -706,6 +707,11 @@ export class NodeStreams implements Streams {
       if (error instanceof ClusterError) return away;
       throw error;
     }
+  }
+
+  /** For a writer with its own limits and retries. */
+  createAppendQueue(name: string, store: StoreBatch): AppendQueue {
+    return new AppendQueue(name, this.#streamParts, { store });
   }
 
   /** Where a stream lives. Throws `not-found` or `unavailable`. */

@@ -3,6 +3,7 @@
  * so it is only for code that runs when streams do.
  */
 export { checkAppendOptions } from '../append-options.js';
+export type { AppendQueue, StoreBatch } from '../append-queue.js';
 export { ConsumedEvent } from '../consumers/consumed-event.js';
 export { toSettings } from '../consumers/consumer-options.js';
 export { cleanedFileBytes } from '../definition.js';
@@ -21,7 +22,7 @@ export { mergeSources } from '../reading/merge-sources.js';
 export { PendingSource } from '../reading/pending-source.js';
 export { RemoteChunks } from '../remote-streams.js';
 export { isAtLimit } from '../stream-leader.js';
-export type { ChunkSource, NewRecord, Transfer } from '../stream-host.js';
+export type { AppendResult, ChunkSource, NewRecord, Transfer } from '../stream-host.js';
 export { findLogLag } from '../stream-lags.js';
 export { chunksOf } from '../stream-service.js';
 export { findHeldGaps } from '../reading/held-gaps.js';
