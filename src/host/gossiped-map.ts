@@ -1,0 +1,153 @@
+import type { CancelTimer } from '../base/clock.js';
+import { LimitedLog } from '../base/limited-log.js';
+import type { Unlisten } from '../base/listeners.js';
+import { bytesToText, textToBytes } from '../base/text.js';
+import { onGrid } from '../base/time/grid.js';
+import { outsideCalls } from '../cluster/rpc/call-scope.js';
+import type { StateTable } from '../io/storage/state-store.js';
+import { createExemptTable } from '../io/storage/state/exempt-table.js';
+import type { HostNode } from './host-node.js';
+
+const comparePeriodMs = 5000;
+
+/** The entries of one map in memory, and its messages. */
+interface MapParts<Entry> {
+  /** The table of the state that has the entries, as JSON. */
+  readonly table: string;
+  /** The peers are the other nodes that serve this method. */
+  readonly peers: { readonly service: string; readonly method: string };
+  readonly logLines: { readonly notStored: string; readonly notCompared: string };
+  readonly warningsPerMinute?: number;
+  /** Whether a change rejects if the disk refuses it. In both cases it holds in memory, and is stored later. */
+  readonly needsDisk: boolean;
+  parse(json: string): Entry;
+  keyOf(entry: Entry): string;
+  /** Returns false if the entry says nothing new. The outcome MUST NOT depend on the order of the entries. */
+  merge(entry: Entry): boolean;
+  /** Forgets the entries that have expired, and returns their keys. */
+  sweep(): readonly string[];
+  send(node: string, entry: Entry): Promise<unknown>;
+  /** Gives the entries of a peer to `take`, unless both have the same digest. */
+  compare(node: string): Promise<void>;
+  /** While true, this node begins no comparison after its start. So `compare` MUST also send what the peer lacks. */
+  readonly isIdle?: () => boolean;
+  onChange(changes: readonly Entry[]): Promise<void> | void;
+  onRound?(): void;
+}
+
+/**
+ * Keeps a small map equal on several nodes and on their disks. It has no leader, so both sides of a partition can change it. A change is sent to all
+ * peers at once. Anti-entropy repairs what was lost: a node compares with all peers at its start, with each new one, and with one in each round.
+ */
+export class GossipedMap<Entry> {
+  readonly #node: HostNode;
+  readonly #parts: MapParts<Entry>;
+  readonly #log: LimitedLog;
+  readonly #table: StateTable | undefined;
+  /** What the disk has not taken yet; no entry deletes the key. The memory has these changes, so no peer would send them again. */
+  readonly #unstored = new Map<string, Entry | undefined>();
+  #unlisten: Unlisten | undefined;
+  #cancelRounds: CancelTimer | undefined;
+  #round = 0;
+  #isStopped = false;
+
+  constructor(node: HostNode, parts: MapParts<Entry>) {
+    this.#node = node;
+    this.#parts = parts;
+    this.#log = new LimitedLog(node.parts.logger, node.parts.clock, parts.warningsPerMinute);
+    this.#table = node.parts.storage && createExemptTable(node.parts.storage.state, parts.table);
+  }
+
+  /** Reads the stored entries. It MUST come before the node answers its peers. */
+  load(): void {
+    for (const [key, bytes] of this.#table?.entries() ?? []) {
+      if (!this.#parts.merge(this.#parts.parse(bytesToText(bytes)))) this.#unstored.set(key, undefined);
+    }
+    void this.#storeOrWarn();
+  }
+
+  /** Resolves when this node has the entries of its peers, or they do not answer. */
+  async start(): Promise<void> {
+    const { rpc, name } = this.#node;
+    const { peers, isIdle } = this.#parts;
+    this.#unlisten = rpc.listen(({ kind, instance: { node, service } }) => {
+      const isPeer = service.name === peers.service && peers.method in service.methods && node !== name;
+      if (kind === 'added' && isPeer && isIdle?.() !== true) void this.#compare(node);
+    });
+    await Promise.all(this.#findPeers().map((peer) => this.#compare(peer)));
+    this.#planRounds();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unlisten?.();
+    this.#cancelRounds?.();
+  }
+
+  /** Makes a change on all nodes. Returns those that did not answer. */
+  async spread(entry: Entry): Promise<readonly string[]> {
+    const peers = this.#findPeers();
+    const sent = Promise.allSettled(peers.map((node) => this.#parts.send(node, entry)));
+    await this.take([entry]);
+    const answers = await sent;
+    return peers.filter((_peer, index) => answers[index]?.status === 'rejected');
+  }
+
+  /** Resolves when the entries hold on this node, and are stored. */
+  async take(entries: readonly Entry[]): Promise<void> {
+    const changes = entries.filter((entry) => this.#parts.merge(entry));
+    if (changes.length === 0) return;
+    for (const entry of changes) this.#unstored.set(this.#parts.keyOf(entry), entry);
+    this.#planRounds();
+    await Promise.all([this.#parts.onChange(changes), this.#parts.needsDisk ? this.#store() : this.#storeOrWarn()]);
+  }
+
+  sweep(): void {
+    for (const key of this.#parts.sweep()) this.#unstored.set(key, undefined);
+    void this.#storeOrWarn();
+    this.#planRounds();
+  }
+
+  #planRounds(): void {
+    if (this.#isStopped) return;
+    if (this.#parts.isIdle?.() === true) {
+      this.#cancelRounds?.();
+      this.#cancelRounds = undefined;
+    } else this.#cancelRounds ??= onGrid(this.#node.parts.clock, comparePeriodMs, () => this.#repair());
+  }
+
+  #repair(): void {
+    this.sweep();
+    this.#parts.onRound?.();
+    const peers = this.#findPeers();
+    this.#round += 1;
+    const peer = peers[this.#round % peers.length];
+    if (peer !== undefined) void this.#compare(peer);
+  }
+
+  #compare(node: string): Promise<void> {
+    return outsideCalls(() => this.#parts.compare(node)).catch((error: unknown) => {
+      this.#node.parts.logger.info(this.#parts.logLines.notCompared, { node, error });
+    });
+  }
+
+  async #store(): Promise<void> {
+    if (this.#unstored.size === 0) return;
+    for (const [key, entry] of this.#unstored) {
+      if (entry === undefined) this.#table?.delete(key);
+      else this.#table?.put(key, textToBytes(JSON.stringify(entry)));
+      this.#unstored.delete(key);
+    }
+    await this.#node.parts.storage?.state.stored();
+  }
+
+  #storeOrWarn(): Promise<void> {
+    return this.#store().catch((error: unknown) => this.#log.warn(this.#parts.logLines.notStored, { error }));
+  }
+
+  #findPeers(): readonly string[] {
+    const { service, method } = this.#parts.peers;
+    const able = this.#node.rpc.instances(service).filter((one) => method in one.service.methods);
+    return able.map(({ node }) => node).filter((node) => node !== this.#node.name);
+  }
+}
