@@ -32,7 +32,9 @@ export const heapTable = {
   lateHandlers: { share: 1 / 4, group: 'burst' },
   lateHandlersOfOwner: { share: 1 / 8, within: 'lateHandlers' },
   longEventsOfEdges: { share: 1 / 4, group: 'burst' },
-  ruleEvents: { share: 1 / 8, bytesMin: 32 * mebibyte, group: 'burst' },
+  allRuleEvents: { share: 1 / 4, bytesMin: 64 * mebibyte, group: 'burst' },
+  // Half of all, so a full queue leaves capacity to the others.
+  ruleEvents: { share: 1 / 8, bytesMin: 32 * mebibyte, within: 'allRuleEvents' },
   ruleChecks: { share: 1 / 8, group: 'burst' },
   deviceUpdates: { share: 1 / 8, group: 'burst' },
   historyAnswers: { share: 1 / 8, group: 'burst' },

@@ -13,7 +13,7 @@ describe('the table of the heap', () => {
   });
 
   it('lets a new burst have only what another one gives up', () => {
-    assert.ok(sumOf('burst') <= 11 / 8);
+    assert.ok(sumOf('burst') <= 3 / 2);
   });
 
   it('lets no part take more than half of the row that contains it', () => {

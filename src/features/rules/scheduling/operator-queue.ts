@@ -22,8 +22,6 @@ export interface OperatorQueueDeps<Item> {
 // These values come from bbabce87a, which records no measurement for them.
 /** Small events use none of the node's steps, so only their number ends a turn. */
 const turnItemsMax = 1000;
-/** All queues of a node may hold this many times the bytes of one, so a full queue leaves capacity to the others. */
-const nodeBytesFactor = 2;
 const drainEveryMs = 10;
 
 /**
@@ -58,7 +56,8 @@ export class OperatorQueue<Item> {
   /** The first item always fits. Without capacity for a further one, the rule reports that, and the result is false. */
   add(item: Item, bytes: number): boolean {
     const bytesMax = shareOfHeap('ruleEvents', readHeapLimit());
-    if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > nodeBytesFactor * bytesMax)) {
+    const allBytesMax = shareOfHeap('allRuleEvents', readHeapLimit());
+    if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > allBytesMax)) {
       const error = new ClusterError('overloaded', 'too many events wait for the long work of the rule');
       this.#refuse(item, error);
       this.#deps.monitor.report(error);
