@@ -42,6 +42,16 @@ export interface SinkEntry extends Sink {
   readonly isAwaited?: true | undefined;
 }
 
+/** A rule or bridge. It can run on several nodes, which form a group on the bus, and one of them gets each event. */
+export interface GroupSink extends SinkEntry {
+  readonly group: string;
+}
+
+/** False for a stream. */
+export function isGroupSink(sink: SinkEntry): sink is GroupSink {
+  return sink.group !== undefined;
+}
+
 /** The entry that stands for a sink until it is back. */
 export function toAwaited({ kind, name, patterns, streamId, partition, group }: Sink): SinkEntry {
   const details = { ...(streamId !== undefined && { streamId }), ...(group !== undefined && { group }) };

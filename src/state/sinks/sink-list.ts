@@ -59,6 +59,7 @@ export class SinkList {
   /** Of all keys, also of the root and of those that name no sink. */
   readonly #revisions = new Map<string, number>();
   readonly #index = new SinkIndex();
+  readonly #ids = new WeakMap<SinkEntry, string>();
   readonly #updates = new Listeners<void>();
   /** The list has all changes up to this revision of the registry. */
   #revision: number | undefined;
@@ -135,6 +136,20 @@ export class SinkList {
   /** The entries of one sink, with their keys. */
   entriesOf(id: string): Iterable<[string, SinkEntry]> {
     return this.#bySink.get(id) ?? [];
+  }
+
+  /** The entries of one sink on nodes with replication, the newest last. */
+  replicatedEntriesOf(id: string): readonly SinkEntry[] {
+    return Array.from(this.entriesOf(id), ([, entry]) => entry).filter(
+      ({ isPlain, isAwaited }) => !isPlain && !isAwaited,
+    );
+  }
+
+  /** A cached `sinkId`. Each report looks its sinks up in maps, and V8 would have to hash a newly built string each time. */
+  idOf(sink: SinkEntry): string {
+    let id = this.#ids.get(sink);
+    if (id === undefined) this.#ids.set(sink, (id = sinkId(sink)));
+    return id;
   }
 
   /** The entry by which a node runs a bridge or rule. */

@@ -46,22 +46,30 @@ export interface Silence {
   readonly nodes?: readonly string[];
 }
 
+/** How a queue shares the node with others. The sinks of the operator have only the limits of their own queues. */
+export type SinkScheduling = { readonly kind: 'operator' } | TenantScheduling;
+
+/** A tenant can have hundreds of sinks, so their queues share limits and the turns of that tenant. */
+export interface TenantScheduling {
+  /** All rules of a tenant refuse together when its quota of steps is used up. So a `tenant-rule` retries fewer events at a time than its other sinks. */
+  readonly kind: 'tenant' | 'tenant-rule';
+  /** The events with a deadline that wait in the queues to all sinks of the tenant. */
+  readonly waiting: { count: number };
+  /** Called when the rules of the tenant lack steps. Pauses its clients until the result is called. */
+  readonly holdSenders: () => () => void;
+  /** Calls `done` when the attempts so far have had the turn of the tenant. Until then the queue retries nothing. */
+  readonly afterAttempts: (done: () => void) => void;
+  /** See `TenantTurns.toTimedWork`. */
+  readonly toTimedWork: (tick: () => void) => () => void;
+}
+
 /** What a queue needs. */
 export interface SinkQueueDeps {
   readonly id: string;
   readonly explain: () => Silence;
   readonly clock: Clock;
   readonly concerns: Concerns;
-  /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its quota is low. */
-  readonly hasWindow?: boolean;
-  /** The events with a deadline that wait in the queues to all sinks of its tenant. */
-  readonly ofTenant?: { count: number };
-  /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
-  readonly holdSenders?: () => () => void;
-  /** Calls `done` when the attempts so far have had the turn of their tenant. Until then the queue repeats nothing. */
-  readonly afterAttempts?: (done: () => void) => void;
-  /** See `TenantTurns.toTimedWork`. */
-  readonly toTimedWork?: (tick: () => void) => () => void;
+  readonly scheduling: SinkScheduling;
   /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
@@ -88,7 +96,7 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
 const retryMs = 100;
 /** A sink that takes nothing gets at most this many repetitions each millisecond. */
 const stuckPerMs = 5;
-/** See `hasWindow`. With fewer, an event that is refused for a reason of its own would keep the window from growing. */
+/** The smallest window of a tenant's rule. With a window of one, a single event that is always refused blocks the queue (commit 30aea367a). */
 const windowMin = 4;
 /** A sink with a window that has taken nothing for so long gets its repetitions less often. */
 const stalledAfterMs = 2000;
@@ -144,16 +152,16 @@ export class SinkQueue {
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
     const tick = (): void => this.#tick();
-    this.#onTimer = deps.toTimedWork?.(tick) ?? tick;
+    this.#onTimer = deps.scheduling.kind === 'operator' ? tick : deps.scheduling.toTimedWork(tick);
   }
 
   /** With `later`, it is sent together with others. */
   add(delivery: Delivery, later?: (send: () => void) => void): void {
-    const { clock, ofTenant } = this.#deps;
+    const { clock, scheduling } = this.#deps;
     if (delivery.untilMs !== Infinity) {
       const refusal = this.#findRefusal();
       if (refusal !== undefined) return delivery.done(refusal);
-      if (ofTenant !== undefined) ofTenant.count += 1;
+      if (scheduling.kind !== 'operator') scheduling.waiting.count += 1;
     }
     this.#open.add(delivery);
     this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
@@ -178,10 +186,11 @@ export class SinkQueue {
   }
 
   #findRefusal(): ClusterError | undefined {
-    const { id, ofTenant } = this.#deps;
+    const { id, scheduling } = this.#deps;
     const { size } = this.#open;
     if (size >= deliveriesMax) return new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`);
-    if (size < fewDeliveries || (ofTenant?.count ?? 0) < tenantDeliveriesMax) return undefined;
+    if (scheduling.kind === 'operator') return undefined;
+    if (size < fewDeliveries || scheduling.waiting.count < tenantDeliveriesMax) return undefined;
     const text = `${tenantDeliveriesMax} events wait for the sinks of the tenant, many of them for ${id}`;
     return (this.#tenantRefusal ??= new ClusterError('overloaded', text));
   }
@@ -243,8 +252,9 @@ export class SinkQueue {
     this.#setUnsent(delivery, true);
     // More events would share the same steps, until none of them reaches all its rules in time.
     if (isBusyRefusal(error)) {
-      this.#busyAtMs = this.#deps.clock.now();
-      this.#endHold ??= this.#deps.holdSenders?.();
+      const { clock, scheduling } = this.#deps;
+      this.#busyAtMs = clock.now();
+      if (scheduling.kind !== 'operator') this.#endHold ??= scheduling.holdSenders();
     }
     return false;
   }
@@ -254,7 +264,8 @@ export class SinkQueue {
     if (this.#unsentCount === 0) this.#releaseSenders();
     if (!delivery.isLive) return;
     this.#open.delete(delivery);
-    if (this.#deps.ofTenant !== undefined && delivery.untilMs !== Infinity) this.#deps.ofTenant.count -= 1;
+    const { scheduling } = this.#deps;
+    if (scheduling.kind !== 'operator' && delivery.untilMs !== Infinity) scheduling.waiting.count -= 1;
     delivery.done(error);
   }
 
@@ -342,15 +353,18 @@ export class SinkQueue {
   }
 
   #findSentMax(): number {
-    const sentMin = this.#deps.hasWindow === true ? windowMin : tickRepetitions.min;
+    const sentMin = this.#deps.scheduling.kind === 'tenant-rule' ? windowMin : tickRepetitions.min;
     return Math.min(Math.max(sentMin, 2 * this.#acceptedCount), tickRepetitions.max);
   }
 
   #planResend(sentCount: number, nowMs: number): void {
-    const isStalled = this.#deps.hasWindow === true && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
+    const { scheduling } = this.#deps;
+    const isStalled = scheduling.kind === 'tenant-rule' && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
-    this.#awaitsTurn = this.#deps.afterAttempts !== undefined;
-    this.#deps.afterAttempts?.(() => (this.#awaitsTurn = false));
+    if (scheduling.kind !== 'operator') {
+      this.#awaitsTurn = true;
+      scheduling.afterAttempts(() => (this.#awaitsTurn = false));
+    }
     this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
   }
 }

@@ -1,4 +1,5 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { KeptEvent } from './api.js';
 
 /** The events of a batch that a sink has not taken. */
@@ -25,3 +26,6 @@ export const sinksContract = defineService('scalebus.takers', {
     refresh: call({ idempotent: true }),
   },
 });
+
+/** Calls that service on other nodes. */
+export type SinksClient = ServiceClient<typeof sinksContract.methods>;

@@ -2,8 +2,25 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import { Delivery, SinkQueue, type SinkQueueDeps, tenantDeliveriesMax } from '../../../src/state/sinks/sink-queue.js';
+import {
+  Delivery,
+  SinkQueue,
+  type SinkQueueDeps,
+  tenantDeliveriesMax,
+  type TenantScheduling,
+} from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
+
+function forTenant(given: Partial<TenantScheduling>): TenantScheduling {
+  return {
+    kind: 'tenant',
+    waiting: { count: 0 },
+    holdSenders: () => () => undefined,
+    afterAttempts: (done) => done(),
+    toTimedWork: (tick) => tick,
+    ...given,
+  };
+}
 
 function byPromise(
   send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined,
@@ -24,6 +41,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
+      scheduling: { kind: 'operator' },
       send: byPromise(({ event }) => {
         if (!isFull) return Promise.resolve(taken.push(event.id));
         refusedCount += 1;
@@ -49,6 +67,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway }),
       clock,
       concerns: new Concerns(clock),
+      scheduling: { kind: 'operator' },
       send: byPromise(() => (isAway ? undefined : sleep(clock, 300))),
       onStuck: () => void (stuckCount += 1),
     });
@@ -70,10 +89,12 @@ describe('the queue to a sink', () => {
       clock,
       concerns: new Concerns(clock),
       send: byPromise(() => Promise.reject(error)),
-      holdSenders: () => {
-        holdCount += 1;
-        return () => void (holdCount -= 1);
-      },
+      scheduling: forTenant({
+        holdSenders: () => {
+          holdCount += 1;
+          return () => void (holdCount -= 1);
+        },
+      }),
     });
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
     queue.add(new Delivery(event, undefined, Infinity, () => undefined));
@@ -94,7 +115,7 @@ describe('the queue to a sink', () => {
         explain: () => ({ cause: '', remedy: '', isAway: false }),
         clock,
         concerns: new Concerns(clock),
-        ofTenant,
+        scheduling: forTenant({ waiting: ofTenant }),
         send: byPromise(() => {
           if (sentCount === 0) clock.afterTurn(() => (sentCount = 0));
           sentMax = Math.max(sentMax, (sentCount += 1));
@@ -126,7 +147,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
-      hasWindow: true,
+      scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(async (_delivery, isFirst) => {
         if (!isFirst) repeatedCount += 1;
         await sleep(clock, isFirst ? 0 : 5000);
@@ -151,7 +172,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
-      hasWindow: true,
+      scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(({ event }, isFirst) => {
         if (!isBusy) return Promise.resolve(taken.push(event.id));
         if (!isFirst) repeatedCount += 1;
@@ -179,8 +200,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
-      hasWindow: true,
-      afterAttempts: (done) => void turns.push(done),
+      scheduling: forTenant({ kind: 'tenant-rule', afterAttempts: (done) => void turns.push(done) }),
       send: byPromise(async ({ event }, isFirst) => {
         if (isFirst || event.id === '0') throw busy;
         takenCount += 1;
@@ -206,6 +226,7 @@ describe('the queue to a sink', () => {
       explain: () => ({ cause: '', remedy: '', isAway: true }),
       clock,
       concerns: new Concerns(clock),
+      scheduling: { kind: 'operator' },
       send: () => false,
     });
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
@@ -232,6 +253,7 @@ describe('the queue to a sink', () => {
         explain: () => ({ cause: '', remedy: '', isAway }),
         clock,
         concerns,
+        scheduling: { kind: 'operator' },
         send: byPromise(({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined))),
       });
       const add = (id: string): void => {

@@ -1,0 +1,148 @@
+import { ClusterError } from '../../base/errors.js';
+import { Listeners } from '../../base/listeners.js';
+import { nextOnGrid } from '../../base/time/grid.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { outageMs } from '../../host/readiness.js';
+import { sinkId } from './sink-entry.js';
+import type { TopicSinks } from './sink-index.js';
+import type { SinkList } from './sink-list.js';
+import type { OnDelivered } from './sink-queue.js';
+
+/** What the lease needs. */
+export interface ListLeaseDeps {
+  readonly host: FeatureHost;
+  readonly list: SinkList;
+  /** A node without replication acknowledges nothing through its sinks, so it has no outage to show. */
+  readonly isReplicated: boolean;
+  readonly onRenewed: () => void;
+}
+
+/** A report that was published while the lease had expired. */
+interface UncheckedReport {
+  readonly topic: string;
+  /** The sinks that it was given to. */
+  readonly known: TopicSinks;
+  /** On the monotonic clock. */
+  readonly untilMs: number;
+  readonly done: OnDelivered;
+}
+
+/** As the last tick has seen it. Whether the lease is valid at this moment is `SinkList.isFresh`. */
+type LeaseState =
+  | { readonly kind: 'valid' }
+  // `sinceMs` is the first tick that noticed, and not the end of the lease, so that a pause of this process does not count as an outage.
+  | { readonly kind: 'expired'; readonly sinceMs: number }
+  | { readonly kind: 'outage'; readonly clearConcern: () => void };
+
+/** The time between two renewals of a valid lease. It is a fifth of `leaseMs` (decision 47), so a few may fail. An expired lease is tried in each tick. */
+const renewPeriodMs = 1000;
+/** A renewal usually reads only the root key. This often it reads the whole list, in case the watch has missed a change. */
+const fullReadPeriodMs = 5000;
+const valid: LeaseState = { kind: 'valid' };
+
+/**
+ * Renews the lease on the list of sinks, and decides what becomes of reports without one. A node that is cut off from the registry would not hear of a
+ * new sink, and would acknowledge reports which that sink never gets. So it trusts its list only for `leaseMs` after it has asked the registry.
+ *
+ * - `valid`: a report is acknowledged as soon as its sinks have it.
+ * - `expired`: a report still goes to the known sinks, so that a stall of some seconds disconnects no device. Its acknowledgement also waits for the
+ *   renewal. It gets `retry` if the renewed list has a sink that it has missed, or if its deadline passes first.
+ * - `outage`, after `outageMs` in `expired`: waiting and new reports get `retry` at once. The node is not ready, and shows a warning.
+ *
+ * A renewal leads back to `valid` from both. Before the list is first loaded, reports and readiness are as in an outage.
+ */
+export class ListLease {
+  /** Told when an outage begins. */
+  readonly outages = new Listeners<void>();
+  readonly #deps: ListLeaseDeps;
+  readonly #unchecked: UncheckedReport[] = [];
+  #state = valid;
+  #renewAtMs = -Infinity;
+  #fullReadAtMs = -Infinity;
+
+  constructor(deps: ListLeaseDeps) {
+    this.#deps = deps;
+  }
+
+  get refusesReports(): boolean {
+    return !this.#deps.list.isLoaded || this.#state.kind === 'outage';
+  }
+
+  get isFullReadDue(): boolean {
+    return this.#deps.host.environment.clock.now() >= this.#fullReadAtMs;
+  }
+
+  awaitRenewal(report: UncheckedReport): void {
+    this.#unchecked.push(report);
+  }
+
+  /** Updates the state, and answers the reports that need not wait any longer. */
+  tick(): void {
+    const { host, isReplicated } = this.#deps;
+    if (isReplicated) this.#updateState();
+    this.#settle(this.#state.kind === 'outage' ? Infinity : host.environment.clock.now());
+  }
+
+  /** It does not wait for the previous request, which may hang at a paused leader of the registry while a new leader would answer. */
+  renewIfDue(isFullRead: boolean): void {
+    const { host, list, onRenewed } = this.#deps;
+    const { clock, logger } = host.environment;
+    if (list.isFresh && clock.now() < this.#renewAtMs) return;
+    // On the grid, the reads of all nodes reach the registry together, and one round of its voters confirms them all.
+    this.#renewAtMs = nextOnGrid(clock, renewPeriodMs);
+    if (isFullRead) this.#fullReadAtMs = nextOnGrid(clock, fullReadPeriodMs);
+    (isFullRead ? list.read() : list.check()).then(onRenewed, (error: unknown) =>
+      logger.debug('the sinks could not be read', { error }),
+    );
+  }
+
+  stop(): void {
+    this.#settle(Infinity);
+  }
+
+  #updateState(): void {
+    const { host, list } = this.#deps;
+    if (list.isFresh) {
+      if (this.#state.kind === 'outage') this.#state.clearConcern();
+      this.#state = valid;
+      return;
+    }
+    const nowMs = host.environment.clock.now();
+    if (this.#state.kind === 'valid') this.#state = { kind: 'expired', sinceMs: nowMs };
+    if (this.#state.kind === 'outage' || nowMs - this.#state.sinceMs < outageMs) return;
+    const clearConcern = concernsOf(host).raise({
+      kind: 'stopped',
+      subject: 'reports of devices',
+      message:
+        'This node acknowledges none, because it cannot ask the registry which streams, bridges and rules take them.',
+      remedy:
+        'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node goes on by itself.',
+    });
+    this.#state = { kind: 'outage', clearConcern };
+    this.outages.tell();
+  }
+
+  /** Answers all waiting reports if the lease is renewed, and otherwise those whose deadline is at or before `nowMs`. */
+  #settle(nowMs: number): void {
+    for (const report of this.#unchecked.splice(0)) {
+      if (this.#deps.list.isFresh) report.done(this.#findMissed(report));
+      else if (nowMs >= report.untilMs) report.done(createUnknownSinksError());
+      else this.#unchecked.push(report);
+    }
+  }
+
+  #findMissed({ topic, known }: UncheckedReport): ClusterError | undefined {
+    const { sinks } = this.#deps.list.find(topic);
+    if (sinks === known.sinks) return undefined;
+    const ids = new Set(known.sinks.map((sink) => sinkId(sink)));
+    const missed = sinks.find((sink) => !ids.has(sinkId(sink)));
+    return missed && new ClusterError('unavailable', `${sinkId(missed)} has begun while the registry did not answer`);
+  }
+}
+
+/** Why a node whose lease has ended acknowledges nothing. */
+export function createUnknownSinksError(): ClusterError {
+  const text = 'this node does not know which streams, bridges and rules take the event: the registry does not answer';
+  return new ClusterError('unavailable', text);
+}

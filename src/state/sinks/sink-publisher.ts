@@ -1,0 +1,282 @@
+import type { ClusterError } from '../../base/errors.js';
+import { Pending } from '../../base/pending.js';
+import { findBusTenant } from '../../base/tenant-names.js';
+import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
+import type { Bypassed } from '../../cluster/bus/bypass.js';
+import { emptyReceipt } from '../../cluster/bus/delivery-plan.js';
+import { noHeaders } from '../../cluster/bus/event.js';
+import type { Draft } from '../../cluster/bus/hooks.js';
+import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { lingerMaxMsOf } from '../../host/copies.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { KeepOptions, KeepOutcome, KeptOutput, TopicMemo } from './api.js';
+import { Beat } from './beat.js';
+import type { EventIds } from './event-ids.js';
+import { Keeping } from './keeping.js';
+import { Linger } from './linger.js';
+import { createUnknownSinksError, type ListLease } from './list-lease.js';
+import { type SinkEntry, subscriptionId } from './sink-entry.js';
+import type { SinkList } from './sink-list.js';
+import { Delivery } from './sink-queue.js';
+import type { SinkSender } from './sink-sender.js';
+
+/** What the publisher needs. */
+export interface SinkPublisherDeps {
+  readonly host: FeatureHost;
+  readonly list: SinkList;
+  readonly lease: Pick<ListLease, 'refusesReports' | 'awaitRenewal'>;
+  readonly sender: Pick<SinkSender, 'queueOf'>;
+  readonly eventIds: EventIds;
+  /** `undefined` until the node stops. */
+  readonly findStopError: () => ClusterError | undefined;
+}
+
+/** One call of `keep` or `keepOutput`. */
+interface Publication {
+  readonly kind: 'report' | 'lingering-report' | 'output';
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: ConfirmOptions;
+  /** The id that the caller has given. */
+  readonly id: string | undefined;
+  /** The deadline for the sinks, on the monotonic clock. */
+  readonly untilMs: number;
+  readonly keeping: Keeping;
+}
+
+/** The deliveries of one event, ready to be queued. */
+interface FanOut {
+  readonly sinks: readonly SinkEntry[];
+  /** One for each sink; `undefined` if `exceptGroups` or the hook `onDeliver` keeps the event from it. */
+  readonly deliveries: readonly (Delivery | undefined)[];
+  /** Delays sending until the batch of the event leaves; `undefined` if it goes at once. */
+  readonly later: Bypassed['later'];
+}
+
+/** The default deadline of a report. It covers the failover of a sink, so that devices stay connected through one. */
+const reportTimeoutMs = 20_000;
+const noFanOut: FanOut = { sinks: [], deliveries: [], later: undefined };
+
+/**
+ * Publishes an event to its ordinary subscribers on the bus, and queues one `Delivery` for each of its sinks. `Sinks` documents the public methods.
+ *
+ * Each batch costs calls and fsyncs whatever its size, so deliveries may wait for others. How long depends on the kind of the event:
+ *
+ * - A `report` goes at once if it is alone, and on the beat of reports while reports overlap (`Beat`, decision 72).
+ * - A `lingering-report` comes from a client that is in no hurry, and waits for a larger batch (`Linger`, decision 147).
+ * - An `output` of a rule joins the beat of reports while that is on, but never starts it. An output often overlaps the report that caused it, so
+ *   even a lone device would then have to wait for the beat. Outputs that overlap each other start a second beat.
+ */
+export class SinkPublisher {
+  readonly linger: Linger;
+  readonly #deps: SinkPublisherDeps;
+  readonly #reportBeat: Beat;
+  readonly #outputBeat: Beat;
+  readonly #earlyOutputs = new Pending();
+
+  constructor(deps: SinkPublisherDeps) {
+    const { clock } = deps.host.environment;
+    this.#deps = deps;
+    this.linger = new Linger(clock, lingerMaxMsOf(deps.host));
+    this.#reportBeat = new Beat(clock);
+    this.#outputBeat = new Beat(clock);
+  }
+
+  get isBeatOn(): boolean {
+    return this.#reportBeat.isOn || this.#outputBeat.isOn;
+  }
+
+  isNeeded(topic: string, memo?: TopicMemo): boolean {
+    const { host, list } = this.#deps;
+    if (!list.isFresh || host.clusterParts.bus.bypass.mayChangeTopics) return true;
+    if (list.newest.size === 0) return false;
+    try {
+      return ((memo && this.#findOnlySinks(topic, memo)) ?? list.find(topic).sinks).length > 0;
+    } catch {
+      // The topic is invalid, and `keep` says why.
+      return true;
+    }
+  }
+
+  keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
+    const { host, list, lease } = this.#deps;
+    const { id, timeoutMs = reportTimeoutMs, waitMs = timeoutMs, memo, lingers = false, ...given } = keepOptions;
+    const needsRenewal = !list.isFresh;
+    if (needsRenewal && lease.refusesReports)
+      return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
+    const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
+    const untilMs = host.environment.clock.now() + waitMs;
+    const keeping = new Keeping();
+    const kind = lingers ? 'lingering-report' : 'report';
+    const report: Publication = { kind, topic, value, options, id, untilMs, keeping };
+    try {
+      const maySkipBus = memo !== undefined && !needsRenewal && given.level === undefined;
+      const onlySinks = maySkipBus ? this.#findOnlySinks(topic, memo) : undefined;
+      if (onlySinks === undefined) this.#publish(report, needsRenewal);
+      else this.#publishWithoutBus(report, onlySinks);
+    } catch (error) {
+      keeping.thrown(error);
+    }
+    return keeping.outcome;
+  }
+
+  /** Nobody would send an output again. So it has no deadline, and goes to the sinks that this node knows even if the lease has expired. */
+  keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
+    const keeping = new Keeping();
+    const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, keeping };
+    if (!this.#deps.list.isLoaded) {
+      this.#earlyOutputs.promise
+        .then(() => this.#publish(output, false))
+        .catch((error: unknown) => keeping.thrown(error));
+      // The receivers are not known yet, and 0 would tell the rule that there are none.
+      return { reached: 1, outcome: keeping.outcome };
+    }
+    try {
+      this.#publish(output, false);
+    } catch (error) {
+      // The event may have joined a beat already, which counts it as open until it has an outcome.
+      keeping.thrown(error);
+      throw error;
+    }
+    return keeping;
+  }
+
+  /** Outputs that come before the list is loaded wait for this call. If the node has stopped, they fail. */
+  releaseEarlyOutputs(): void {
+    this.#earlyOutputs.resolve();
+  }
+
+  withReports(run: () => void, lingers = false): void {
+    if (lingers && this.linger.isOn) this.linger.later(run);
+    else if (this.#reportBeat.isOn) this.#reportBeat.later(run);
+    else this.#deps.host.environment.clock.afterTurn(run);
+  }
+
+  /** The sinks of a topic, if the bus has nothing to do for it. Throws `invalid-topic`. */
+  #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
+    const { host, list } = this.#deps;
+    const { audience } = host.clusterParts.bus.bypass;
+    // Both numbers only grow, so their sum changes whenever one of them does.
+    const revision = audience.revision + list.changeCount;
+    if (memo.memoRevision !== revision) {
+      const found = list.find(topic);
+      memo.onlySinks = audience.isEmpty(topic, found) ? found.sinks : undefined;
+      memo.memoRevision = revision;
+    }
+    return memo.onlySinks;
+  }
+
+  /**
+   * A hook of the bus may change the topic, so the sinks are looked up in a callback that runs after the hooks. Sinks are subscribers too, and its result
+   * tells the bus to leave them out. They are queued only when the bus has the event, or a subscriber could see the output of a rule before its cause.
+   */
+  #publish(publication: Publication, needsRenewal: boolean): void {
+    this.#throwIfStopped();
+    const { host, list, lease } = this.#deps;
+    const { kind, topic, value, options, untilMs, keeping } = publication;
+    let fanOut = noFanOut;
+    const sent = host.clusterParts.bus.bypass.publish(topic, value, options, (draft) => {
+      const found = list.find(draft.topic);
+      if (needsRenewal) {
+        keeping.hold();
+        lease.awaitRenewal({ topic: draft.topic, known: found, untilMs, done: keeping.done });
+      }
+      fanOut = this.#prepare(publication, draft, found.sinks);
+      const later = kind === 'lingering-report' ? this.linger.live : fanOut.later;
+      return { groups: found.groups, subscriptions: found.subscriptions, later };
+    });
+    this.#enqueue(fanOut, keeping);
+    if (!(sent instanceof Promise)) return keeping.published(sent, false);
+    sent.then(
+      (report) => keeping.published(report, options.level === 'handled'),
+      (error: unknown) => keeping.thrown(error),
+    );
+  }
+
+  /** The fast path, for a report that only sinks receive. */
+  #publishWithoutBus(report: Publication, sinks: readonly SinkEntry[]): void {
+    this.#throwIfStopped();
+    this.#enqueue(this.#prepare(report, report, sinks), report.keeping);
+    report.keeping.published(emptyReceipt, false);
+  }
+
+  /** `draft` is the event as the hooks have left it. */
+  #prepare(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut {
+    if (sinks.length === 0) return noFanOut;
+    const tenant = findBusTenant(draft.topic);
+    const { clock } = this.#deps.host.environment;
+    if (tenant !== undefined) tenantTurnsOf(clock).count(tenant, sinks.length * keptDeliveryWeight);
+    const deliveries = this.#createDeliveries(publication, draft, sinks);
+    if (!deliveries.some(Boolean)) return noFanOut;
+    const later = this.#joinBatch(publication);
+    if (later !== undefined && tenant !== undefined) this.#countBatched(tenant, sinks.length, later);
+    return { sinks, deliveries, later };
+  }
+
+  #createDeliveries(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut['deliveries'] {
+    const { host, list, eventIds } = this.#deps;
+    const { name: source, clusterParts } = host;
+    const { done } = publication.keeping;
+    const { headers = noHeaders, key, exceptGroups } = draft.options;
+    const { topic, value } = draft;
+    const id = eventIds.create(topic, publication.id, list.salt);
+    // The hook `onDeliver` can change the event for each sink. Without it they all share one event, and the streams encode its value once.
+    const { viewOf } = clusterParts.bus.bypass;
+    const shared = { topic, value, headers, source, id };
+    const encoded = { bytes: undefined };
+    const published = viewOf && { topic, value, headers, source, captures: noHeaders };
+    return sinks.map((sink) => {
+      if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
+      if (published === undefined) {
+        const delivery = new Delivery(shared, key, publication.untilMs, done);
+        delivery.encoded = encoded;
+        return delivery;
+      }
+      const seen = viewOf?.(published, sink.partition === undefined ? list.idOf(sink) : subscriptionId(sink));
+      if (seen === undefined) return undefined;
+      const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
+      return new Delivery(event, key, publication.untilMs, done);
+    });
+  }
+
+  #joinBatch({ kind, keeping }: Publication): FanOut['later'] {
+    if (kind === 'lingering-report') {
+      keeping.onEnd = this.linger.end;
+      return this.linger.later;
+    }
+    const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
+    keeping.onEnd = ownBeat.begin();
+    const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
+    // A queue keeps its order, so sending this event also sends the reports that linger in it. Their ordinary subscribers must get them first.
+    if (beat.isOn) beat.later(this.linger.flushLive);
+    else this.linger.flushLive();
+    return beat.isOn ? beat.later : undefined;
+  }
+
+  /**
+   * A batch is sent in one turn, so a tenant could block the event loop by filling it over many turns. Until the batch leaves, its deliveries therefore
+   * count as unanswered, which pauses the clients of a tenant that has too many.
+   */
+  #countBatched(tenant: string, deliveries: number, later: Beat['later']): void {
+    const { clock } = this.#deps.host.environment;
+    const turns = tenantTurnsOf(clock);
+    later(turns.countRemote(tenant, deliveries));
+    // The pause also hits clients that are in a hurry, so it must not last until the lingering reports are due.
+    if (turns.isUsedUp(tenant)) clock.afterTurn(this.linger.flush);
+  }
+
+  #enqueue({ sinks, deliveries, later }: FanOut, keeping: Keeping): void {
+    for (let at = 0; at < deliveries.length; at += 1) {
+      const sink = sinks[at];
+      const delivery = deliveries[at];
+      if (sink === undefined || delivery === undefined) continue;
+      keeping.expect();
+      this.#deps.sender.queueOf(sink).add(delivery, later);
+    }
+  }
+
+  #throwIfStopped(): void {
+    const error = this.#deps.findStopError();
+    if (error !== undefined) throw error;
+  }
+}

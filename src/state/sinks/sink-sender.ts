@@ -1,0 +1,220 @@
+import { ClusterError } from '../../base/errors.js';
+import { findBusTenant, findTenant } from '../../base/tenant-names.js';
+import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
+import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
+import type { CallOptions } from '../../cluster/rpc/service-types.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { BacklogEvent, KeptEvent, ServedStreams, SinkAnswer } from './api.js';
+import { type Backlogs, leaveAll } from './backlogs.js';
+import type { EventIds } from './event-ids.js';
+import type { OwnSinks } from './own-sinks.js';
+import { type GroupSink, isGroupSink, type SinkEntry } from './sink-entry.js';
+import type { SinkList } from './sink-list.js';
+import { type Delivery, type Silence, SinkQueue, type SinkScheduling } from './sink-queue.js';
+import type { SinkReceiver } from './sink-receiver.js';
+import type { LeftEvents, SinksClient } from './sinks-contract.js';
+
+/** What exists only after the feature `streams` has started, which depends on this one. Until then, events for streams and backlogs stay queued. */
+export interface StreamAccess {
+  readonly streams: ServedStreams;
+  readonly backlogs: Backlogs;
+}
+
+/** What the sender needs. */
+export interface SinkSenderDeps {
+  readonly host: FeatureHost;
+  readonly list: SinkList;
+  readonly own: Pick<OwnSinks, 'find'>;
+  readonly receiver: Pick<SinkReceiver, 'receiveLocal'>;
+  readonly eventIds: Pick<EventIds, 'isOwn'>;
+  readonly client: () => SinksClient;
+  readonly findStreamAccess: () => StreamAccess | undefined;
+  readonly isBeatOn: () => boolean;
+  readonly explain: (sink: SinkEntry) => Silence;
+}
+
+/** The deadline of a call to another node. Several attempts fit into the deadline of a report, and each one chooses its node anew. */
+const attemptTimeoutMs = 3000;
+const resolved = Promise.resolve();
+
+/**
+ * The sending side. It has one `SinkQueue` for each sink, which decides _when_ an event is sent or retried. This class decides _where_ it goes, and does
+ * so for each attempt, because a sink can move, get a backlog or be removed while an event waits:
+ *
+ * - A sink that is no longer listed needs nothing, so the attempt succeeds.
+ * - A stream gets an append.
+ * - For a rule or bridge with a backlog, the event is appended to that. The leader of the backlog later delivers it with `sendBatch`.
+ * - Any other rule or bridge gets it through the `SinkReceiver` of one of its nodes, which may be this one.
+ */
+export class SinkSender {
+  readonly #deps: SinkSenderDeps;
+  readonly #queues = new Map<string, SinkQueue>();
+  readonly #waitingByTenant = new Map<string, { count: number }>();
+  #lastOverload: { readonly text: string; readonly error: ClusterError } | undefined;
+
+  constructor(deps: SinkSenderDeps) {
+    this.#deps = deps;
+  }
+
+  queueOf(sink: SinkEntry): SinkQueue {
+    const id = this.#deps.list.idOf(sink);
+    return this.#queues.get(id) ?? this.#openQueue(id, sink);
+  }
+
+  /** See `BacklogsDeps.deliver`. Each event goes to the node that a direct attempt would choose, so it follows the earlier events of its key there. */
+  async sendBatch(id: string, events: readonly BacklogEvent[]): Promise<LeftEvents> {
+    const { list, client } = this.#deps;
+    const sink = list.newest.get(id);
+    const nodes = events.map(({ topic, key }) =>
+      sink && isGroupSink(sink) ? this.#chooseNode(sink, topic, key) : undefined,
+    );
+    const calls = Array.from(new Set(nodes), async (node): Promise<LeftEvents> => {
+      const places = [...nodes.keys()].filter((at) => nodes[at] === node);
+      const batch = events.filter((_, at) => nodes[at] === node);
+      const { indexes, cause } = await (node === undefined
+        ? leaveAll(batch, 'no node runs it')
+        : client()
+            .takeBatch({ taker: id, events: batch }, toCallOptions(node))
+            .catch((error: unknown) => leaveAll(batch, error)));
+      return { indexes: indexes.flatMap((at) => places[at] ?? []), cause };
+    });
+    const answers = await Promise.all(calls);
+    const cause = answers.find(({ indexes }) => indexes.length > 0)?.cause;
+    return { indexes: answers.flatMap(({ indexes }) => indexes), cause };
+  }
+
+  /** Call it after each change of the list. Events for a removed sink count as delivered. */
+  followList(): void {
+    const { list } = this.#deps;
+    for (const [id, queue] of this.#queues) {
+      // Events whose direct attempt still hangs must enter the new backlog too, ahead of the later ones.
+      if (list.backlogs.get(id) === 'opening') queue.resend();
+      if (list.newest.has(id)) continue;
+      this.#queues.delete(id);
+      queue.end();
+    }
+  }
+
+  /** Fails all waiting events. */
+  stop(error: ClusterError): void {
+    for (const queue of this.#queues.values()) queue.end(error);
+    this.#queues.clear();
+  }
+
+  #openQueue(id: string, sink: SinkEntry): SinkQueue {
+    const { host, list, explain, findStreamAccess } = this.#deps;
+    const queue = new SinkQueue({
+      id,
+      clock: host.environment.clock,
+      concerns: concernsOf(host),
+      scheduling: this.#createScheduling(sink),
+      explain: () => explain(list.newest.get(id) ?? sink),
+      send: (delivery, isFirst, answer) => this.#send(id, delivery, isFirst, answer),
+      onStuck: () => findStreamAccess()?.backlogs.open(id),
+    });
+    this.#queues.set(id, queue);
+    return queue;
+  }
+
+  #createScheduling(sink: SinkEntry): SinkScheduling {
+    const tenant = findTenant(sink.name);
+    if (tenant === undefined) return { kind: 'operator' };
+    const turns = tenantTurnsOf(this.#deps.host.environment.clock);
+    const waiting = this.#waitingByTenant.get(tenant) ?? { count: 0 };
+    this.#waitingByTenant.set(tenant, waiting);
+    return {
+      kind: sink.kind === 'rule' ? 'tenant-rule' : 'tenant',
+      waiting,
+      holdSenders: () => turns.holdSenders(tenant),
+      afterAttempts: (done) => turns.run(tenant, done),
+      toTimedWork: (tick) => turns.toTimedWork(tenant, tick),
+    };
+  }
+
+  /** See `SinkQueueDeps.send`. */
+  #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
+    const { list, findStreamAccess, isBeatOn } = this.#deps;
+    const sink = list.newest.get(id);
+    if (sink === undefined) return answerWith(resolved, answer);
+    if (isGroupSink(sink) && !list.backlogs.has(id)) return this.#sendDirectly(sink, delivery, isFirst, answer);
+    const access = findStreamAccess();
+    if (access === undefined) return false;
+    const isOnBeat = delivery.hasWaited && isBeatOn();
+    if (isGroupSink(sink)) return answerWith(access.backlogs.send(id, delivery, isOnBeat), answer);
+    access.streams.append(sink.name, delivery, isOnBeat, answer);
+    return true;
+  }
+
+  #sendDirectly(sink: GroupSink, { event, key }: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
+    const { host, list, receiver, eventIds } = this.#deps;
+    const node = this.#chooseNode(sink, event.topic, key);
+    if (node === undefined) return false;
+    const id = list.idOf(sink);
+    const isLocal = node === host.name;
+    const isOwn = isFirst && isLocal && eventIds.isOwn(event.id);
+    const tenant = findBusTenant(event.topic);
+    if (tenant === undefined) {
+      return answerWith(isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNode(node, id, event), answer);
+    }
+    const turns = tenantTurnsOf(host.environment.clock);
+    // The clients of a tenant are paused while many of its attempts are unanswered. Retries do not count, or one stuck sink would pause them all.
+    const onAnswer = isFirst ? turns.countRemote(tenant, 1) : undefined;
+    // The turn can be long in coming, so the promises are made inside it. One that waited would reach V8's old generation, and drag the objects of its attempt there.
+    turns.run(tenant, () => {
+      turns.count(tenant, keptDeliveryWeight);
+      const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
+      answerWith(onAnswer === undefined ? attempt : attempt.finally(onAnswer), answer);
+    });
+    return true;
+  }
+
+  /** The node whose instance of a rule or bridge gets an event; `undefined` if none runs it now. The strategy of its group on the bus chooses. */
+  #chooseNode(sink: GroupSink, topic: string, key: string | undefined): string | undefined {
+    const { host, list, own } = this.#deps;
+    const id = list.idOf(sink);
+    const claim = own.find(id);
+    if (claim?.isLocalFirst === true) return host.name;
+    for (let except: ReadonlySet<string> | undefined; ;) {
+      const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, except);
+      if (node === undefined || node === host.name) return claim === undefined ? undefined : host.name;
+      // A member of the group must be listed. One without replication stores less safely, so it qualifies only if no node with replication is listed.
+      const entry = list.findEntry(id, node);
+      if (entry !== undefined && (entry.isPlain !== true || list.replicatedEntriesOf(id).length === 0)) return node;
+      except = new Set(except).add(node);
+    }
+  }
+
+  #callNode(node: string, id: string, event: KeptEvent): Promise<unknown> {
+    return this.#deps.client().take({ taker: id, event }, toCallOptions(node));
+  }
+
+  /**
+   * The rules of a tenant that has used up its quota refuse thousands of attempts at once, and the stack traces of a failed call cost ten times as much as
+   * the call. So the other node is asked to refuse with a string, and equal refusals share one error here.
+   */
+  #callNodeForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
+    const client = this.#deps.client();
+    const send = () => client.take({ taker: id, event, readsBusy: true }, toCallOptions(node));
+    // The turn of the tenant may run in the context of an unrelated call, whose deadline must not apply.
+    return resolved.then(() => beginOutsideCalls(send)).then(this.#throwIfOverloaded);
+  }
+
+  readonly #throwIfOverloaded = (text: string | undefined): void => {
+    if (typeof text !== 'string') return;
+    if (this.#lastOverload?.text !== text) this.#lastOverload = { text, error: new ClusterError('overloaded', text) };
+    throw this.#lastOverload.error;
+  };
+}
+
+/** Returns false if no attempt has begun. */
+function answerWith(attempt: Promise<unknown> | undefined, { resolve, reject }: SinkAnswer): boolean {
+  attempt?.then(resolve, reject);
+  return attempt !== undefined;
+}
+
+/** The call itself must not retry: the queue or the backlog of the sink does that, in order and at a limited rate. */
+function toCallOptions(node: string): CallOptions {
+  return { node, timeoutMs: attemptTimeoutMs, ...singleAttempt };
+}
