@@ -67,7 +67,10 @@ export interface Sinks extends DurablePublisher {
   remove(kind: SinkKind, name: string): Promise<void>;
   /** Like `remove`, but it does nothing for a sink that runs here, or that this node has not heard of. So it needs no registry then. */
   removeListed(kind: SinkKind, name: string): Promise<void>;
-  /** Says that the resource of a sink was deleted, or exists again. A node that stops the sink late lists it once more, so listeners hear of the deletion again when that entry ends. */
+  /**
+   * Says that the resource of a sink was deleted, or exists again. A node that stops the sink late lists it once more, so listeners hear of the deletion
+   * again when that entry ends.
+   */
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void;
   /** Says whether a new registry lacks the resource of a bridge or rule. Such a sink is awaited when it stops here. */
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
@@ -184,7 +187,7 @@ export interface SinkDirectory {
 
 /** A sink that runs on this node. */
 export interface SinkClaim extends Sink {
-  /** This node takes its own events, whatever the group would choose. */
+  /** This node takes its own events, whatever the group would choose. That suits a rule with state, which forwards each event to the owner of its key anyway. */
   readonly isLocalFirst?: boolean;
   /**
    * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.

@@ -30,12 +30,12 @@ export interface BacklogsDeps {
 
 /** What the leader of a backlog remembers. */
 interface Drain {
-  /** The events of the last reading that the sink lacks. Only these are repeated, because a sink forgets its ids. */
+  /** The events of the last reading that the sink lacks. Only these are retried: during a long wait the sink forgets the ids of the others, and would process them twice. */
   batch?: BacklogBatch | undefined;
   cause?: string | undefined;
   /** The size of the next reading. It doubles while the sink takes whole batches, or one batch at a time could stay behind the devices for ever. */
   eventsMax: number;
-  /** The senders have had time to append by then. */
+  /** A new backlog is empty, and would seem caught up before the nodes have appended their waiting events. So it does not close before this time. */
   closesFromMs: number;
   isRunning: boolean;
   clearConcern?: () => void;
@@ -43,11 +43,16 @@ interface Drain {
 
 /** The longest time between two decisions about the state. It also limits how long a closing backlog holds reports back. */
 const roundMs = 1000;
+/** See `Drain.closesFromMs`. */
 const openMinMs = 2000;
+/** A stuck queue asks for a backlog in each of its ticks. This is the pause between two attempts to open one. */
 const openAgainMs = 1000;
-/** A rule forwards so many events in one call for each slot, which keeps their order while it refuses some. */
+/**
+ * The first size of a batch, and that for a stuck sink. A rule forwards this many events to a slot of its state in one call, so they keep their order
+ * even if it refuses some.
+ */
 const batchEventsMin = 250;
-/** A slot of a rule remembers at least so many ids, so the next leader can repeat a batch. */
+/** After a failover, the next leader repeats the unacknowledged batch. A slot of a rule's state remembers at least this many ids, so it recognizes all the duplicates. */
 const batchEventsMax = 2000;
 
 /**
@@ -93,7 +98,7 @@ export class Backlogs {
       return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`, { details }));
     }
     return streams.append(stream, event, isOnBeat, key).then(() => {
-      // The leader may have read the stream for the last time before it had this record.
+      // If the backlog began to close during the append, the last read of its leader may have missed this record. The queue then retries, with the same id.
       if (list.isFresh && this.#isOpen(id)) return undefined;
       throw new ClusterError('unavailable', 'its backlog is ending');
     });
@@ -236,7 +241,8 @@ export class Backlogs {
     const path = backlogPath(id);
     const conditions = [{ path, revision }];
     if (revision === 0) {
-      // A new registry must not get the salt of the old one. The root would show that too, but then only one of many backlogs could change at a time.
+      // This commit also writes the salt, which must not reach a registry that has replaced ours. "The key is missing" holds there too, so it also demands an
+      // unchanged entry of the sink. A condition on the root would do the same, but then only one of many backlogs could change at a time.
       const [entry] = list.entriesOf(id);
       if (entry === undefined) return;
       conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });

@@ -1,13 +1,23 @@
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
-/** The longest wait of a report for others, while the node has CPU time to spare. */
+/**
+ * The longest wait of a report for others, while the node has CPU time to spare. At 1,000 simulated reports a second, it cut the fsyncs for each from 2
+ * to 0.5 (commit 028d04de3).
+ */
 export const beatMs = 20;
-/** The beat doubles up to this, so that the beats of all nodes still coincide. */
+/** The longest beat of a busy node (decision 128). A beat grows by doubling, so that nodes with different beats still send at the same moments. */
 export const beatMsMax: number = 16 * beatMs;
-/** A batch of this size is not worth more waiting. */
+/** A batch of this size leaves at the end of its turn, without waiting for the beat (decision 72). */
 const eventsMax = 128;
-/** An open event counts for one or two of these periods. After that it waits for a sink that is stuck, and shows nothing about the load. */
+/**
+ * An event is _open_ until it has its outcome. After one or two of these periods it starts no beat any more, or one stuck sink would delay every lone
+ * report (decision 72).
+ */
 const periodMs = 100;
+/** The weight of the latest batch in the moving average of busy time. It dates from commit 55f34a79e, which records no measurement for it. */
+const busySampleWeight = 1 / 4;
+/** A batch that has waited for a failover is an outlier, which would slow down many later ones. So a sample is capped (same commit). */
+const busySampleMsMax = 2 * beatMsMax;
 
 /** The open events that began in one period, or were held for one batch. */
 class OpenEvents {
@@ -89,7 +99,7 @@ export class Beat {
     if (this.#heldCount >= eventsMax) this.#runAll();
   };
 
-  /** By the wall clock, so that the batches of all nodes reach a leader together and share its sync. */
+  /** Plans the next beat at a multiple of its interval on the wall clock, so that the batches of all nodes reach a leader together and share its sync. */
   #plan(): void {
     const clock = this.#clock;
     let intervalMs = beatMs;
@@ -98,6 +108,7 @@ export class Beat {
     // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
     setSharedTimer(clock, after(clock.now(), intervalMs - (clock.wallMs() % intervalMs)), () => {
       this.#isOn = false;
+      // If all events of this beat came in one turn, they would have shared a batch without waiting, so the beat ends.
       if (this.#turnCount > 1) this.#plan();
       this.#turnCount = 0;
       this.#runAll();
@@ -116,8 +127,8 @@ export class Beat {
     const clock = this.#clock;
     const beforeMs = clock.busyMs?.() ?? 0;
     this.#open.onFirstEnd = () => {
-      // One batch that has waited for a failover must not slow down many later ones.
-      this.#busyMs += (Math.min((clock.busyMs?.() ?? 0) - beforeMs, 2 * beatMsMax) - this.#busyMs) / 4;
+      const sampleMs = Math.min((clock.busyMs?.() ?? 0) - beforeMs, busySampleMsMax);
+      this.#busyMs += (sampleMs - this.#busyMs) * busySampleWeight;
     };
     this.#beginPeriod(clock.now());
   }

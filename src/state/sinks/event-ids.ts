@@ -14,7 +14,10 @@ export class EventIds {
     this.#secrets = secrets;
   }
 
-  /** A given id gets the salt of the cluster: bridges show it to servers that other clusters use too, and these may have devices with the same names. */
+  /**
+   * Without a given id, it counts. A given one is hashed with the cluster's salt, because bridges pass ids to external servers, where those of two
+   * clusters with equal device names would collide.
+   */
   create(topic: string, given: string | undefined, salt = ''): string {
     if (given === undefined) return this.#prefix + (this.#count += 1).toString(36);
     return bytesToHex(this.#secrets.hmac(textToBytes(salt), textToBytes(`${topic}\n${given}`)), 0, 12);

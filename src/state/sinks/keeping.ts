@@ -4,12 +4,16 @@ import { isBadMessage } from '../../base/failures.js';
 import { Pending } from '../../base/pending.js';
 import type { KeepOutcome } from './api.js';
 
-/** Joins the answers for one event. A passing failure counts more than a final one, because some sink still lacks the event. */
+/**
+ * Joins the answers of the bus and of all sinks into the outcome of one event. If one sink refuses it for good and another fails transiently, `retry`
+ * wins: `refused` is acknowledged, so the second sink would never get it.
+ */
 export class Keeping {
   reached = 0;
   /** Called when the outcome is known. */
   onEnd: (() => void) | undefined;
   readonly #pending = new Pending<KeepOutcome>();
+  /** The answers that are still due. The first is that of the bus. */
   #open = 1;
   #missing = 0;
   #failure: Exclude<KeepOutcome, { kind: 'kept' }> | undefined;

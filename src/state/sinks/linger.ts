@@ -3,6 +3,8 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 
+// The _limit_ is the node option `lingerMax`. All values below date from commit 93e85d81c. Decision 147 measures them together, and compares no other values.
+
 /** A sender is in no hurry after a silence of this many limits. So lingering never adds more than a quarter to its period. */
 export const quietLimits = 4;
 /** Many devices wake up and send a few messages in a row. A sender with more of them is uploading a backlog. */
@@ -11,6 +13,13 @@ const burstMax = 16;
 const eventsMax = 256;
 /** The interval is the shortest one at which the batches take at most this share of the event loop. */
 const busyShare = 0.01;
+/** The weights of the latest sample in the moving averages `#costMs` and `#gapMs`. */
+const costSampleWeight = 1 / 4;
+const gapSampleWeight = 1 / 8;
+/** A batch that has waited for a failover is an outlier, which would decide about many later ones. So a sample of the cost is capped at this share of the limit. */
+const costSampleShareMax = 2 * busyShare;
+/** At the start and after a silence, senders are assumed to come this many limits apart. So nothing lingers until several have come in quick succession. */
+const sparseGapLimits = 2;
 
 /**
  * Holds the reports of senders that are in no hurry, like `linger.ms` of Kafka. A batch costs the same calls and syncs whether it has one report or
@@ -46,7 +55,7 @@ export class Linger implements SenderPace {
   constructor(clock: Clock, limitMs: number) {
     this.#clock = clock;
     this.#limitMs = limitMs;
-    this.#gapMs = 2 * limitMs;
+    this.#gapMs = sparseGapLimits * limitMs;
     this.#costMs = limitMs * busyShare;
   }
 
@@ -96,9 +105,8 @@ export class Linger implements SenderPace {
   /** Call it when a lingering event has its outcome. */
   readonly end = (): void => {
     if (this.#busyAtFlushMs === undefined) return;
-    // One batch that has waited for a failover must not decide about many later ones.
-    const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, 2 * this.#limitMs * busyShare);
-    this.#costMs += (busyMs - this.#costMs) / 4;
+    const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, this.#limitMs * costSampleShareMax);
+    this.#costMs += (busyMs - this.#costMs) * costSampleWeight;
     this.#busyAtFlushMs = undefined;
   };
 
@@ -133,7 +141,10 @@ export class Linger implements SenderPace {
     return intervalMs;
   }
 
-  /** A fleet whose devices each end the batch, as by sending an event after each report, would get smaller batches than `Beat` gives it. */
+  /**
+   * Sends the batch early, because one of its senders turns out to be in a hurry. If all devices do that, as by sending an event after each report, the
+   * batches get smaller than those of `Beat`. So two interruptions within one beat turn lingering off for a while.
+   */
   #interrupt(): void {
     const nowMs = this.#clock.now();
     if (nowMs - this.#interruptedMs < beatMs) this.#pausedUntilMs = nowMs + quietLimits * this.#limitMs;
@@ -161,8 +172,9 @@ export class Linger implements SenderPace {
   #noteArrival(): boolean {
     const nowMs = this.#clock.now();
     const gapMs = nowMs - this.#arrivalMs;
-    const sparseMs = 2 * this.#limitMs;
-    this.#gapMs = gapMs > quietLimits * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) / 8;
+    const sparseMs = sparseGapLimits * this.#limitMs;
+    this.#gapMs =
+      gapMs > quietLimits * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) * gapSampleWeight;
     this.#arrivalMs = nowMs;
     return this.isOn;
   }

@@ -364,7 +364,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#changes.tell(undefined);
   }
 
-  /** After the loss of a registry, reports wait for its sinks until they are started again, and this warning names them. Without `awaitedRoot` there are none, which saves the scan. */
+  /**
+   * After the loss of a registry, reports wait for its sinks until they are started again, and this warning names them. Without `awaitedRoot` there are
+   * none, which saves the scan.
+   */
   #showAwaited(): void {
     const list = this.#list;
     const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;

@@ -35,13 +35,18 @@ export interface OwnSinksDeps {
   readonly isRemoved: (stream: string, id: string) => boolean;
 }
 
-/** A program may have dropped a bridge or rule between two starts. The node waits this long for its claim. */
+/** After a restart, the registry may list a bridge or rule that the program of this node no longer has. An entry that nobody claims within this time is deleted. */
 export const unclaimedMaxMs = 60_000;
 /** The time that other nodes have to start a bridge or rule that has moved to them. */
 const handOverMs = 10_000;
-/** Two leaders of one name in a partition may both reach the registry. Each leaves the entry of the other for this time. */
+/**
+ * In a network partition, two streams of one name can both reach the registry, and would overwrite each other's entry every second. So each waits this
+ * long before it does.
+ */
 const replacedMaxMs = 10_000;
+/** How long a caller waits for a claim or a removal. It exceeds `leaseMs`, which `announce` takes if a node does not answer. */
 const waitMaxMs = leaseMs + 2000;
+/** The entries in one commit. Further ones go into the next. */
 const writesMax = 32;
 
 interface Own {
@@ -60,7 +65,13 @@ interface Ending {
   readonly dueMs: number;
 }
 
-/** Keeps the entries of this node's sinks in the registry. What the registry does not take now is written by a later `sync`. */
+/**
+ * Keeps the entries of this node's sinks in the registry. What the registry does not take now is written by a later `sync`.
+ *
+ * A registry that was lost and created anew lists no sinks, so reports would be acknowledged without them. A node recognizes it by its different salt, and
+ * carries over the sinks that it remembers as _awaited_ entries. Reports wait for these until they run again, or an operator gives them up. A _mark_ below
+ * `earlierRoot` records which revision was carried over, so that a node which returns later does not bring them back.
+ */
 export class OwnSinks {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
   lostNodes: ReadonlySet<string> = new Set();
@@ -68,7 +79,10 @@ export class OwnSinks {
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnSinksDeps;
   readonly #own = new Map<string, Own>();
-  /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. For two streams see `replacedMaxMs`. */
+  /**
+   * Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for
+   * ever. For two streams see `replacedMaxMs`.
+   */
   readonly #new = new Set<Own>();
   /** By the id of the sink: the entries to delete. */
   readonly #ending = new Map<string, Ending>();
@@ -165,7 +179,7 @@ export class OwnSinks {
   }
 
   async #syncAll(): Promise<void> {
-    // The sinks of one turn go together.
+    // Many sinks are claimed in one go, as at the start. Waiting for a microtask lets them share their commits.
     await Promise.resolve();
     let waiting: Pending[] = [];
     try {
@@ -199,7 +213,7 @@ export class OwnSinks {
     await this.#commit(writes);
     for (const own of claims) this.#new.delete(own);
     for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
-    // A new stream may take the name meanwhile.
+    // Each deletion names the revision that it has seen, because a new stream may have taken the name meanwhile.
     for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
     if (writes.length + removed.length > 0) await list.check();
     return isCarried || writes.some(({ type }) => type === 'put');
@@ -241,7 +255,7 @@ export class OwnSinks {
       const hasAwaited = some.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
       if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
       const { salt } = list;
-      // The first salt must stay, because another one means a new registry.
+      // Several nodes may find the registry empty. Only the first may set the salt, because nodes take a change of it for a new registry.
       const conditions = salt === undefined ? [...given, { path: sinksRoot, revision: 0 }] : given;
       const root = { type: 'put', path: sinksRoot, value: salt ?? newSalt() } as const;
       const { committed } = await registry().commit({ conditions, writes: [...some, root] });
@@ -307,7 +321,10 @@ export class OwnSinks {
     return isEnded || this.lostNodes.has(entry.node ?? '');
   }
 
-  /** A node that has started with the resources on its disk runs a sink only until it hears of the new registry. */
+  /**
+   * True if an awaited sink runs here again. A `forgotten` one does not count: it was started from the resources on this disk, and stops because the new
+   * registry lacks them.
+   */
   #isBack(id: string): boolean {
     const own = this.#own.get(id);
     return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);

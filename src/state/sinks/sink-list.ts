@@ -46,7 +46,7 @@ export interface SinkListDeps {
 
 /** The sinks of the cluster as this node knows them. It follows the changes in the registry, so a new sink costs the same however many there are. */
 export class SinkList {
-  /** `undefined` until the first sink is listed. */
+  /** A random string that identifies the registry. `undefined` until the first sink is listed. */
   salt: string | undefined;
   /** Grows whenever `find` may give another answer. */
   changeCount = 0;
@@ -176,7 +176,7 @@ export class SinkList {
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(sinksRoot) ?? 0;
-      // A higher revision that was here before the question is that of an earlier registry.
+      // The list may be ahead of the answer if the watch has brought a change meanwhile. If it was ahead before, it is that of an earlier registry.
       if (known === wanted || (known > wanted && this.#updateCount > updateCount)) return this.#renew(askedMs);
       const mayCome = known < wanted && this.#watch?.closed === false && clock.now() < untilMs;
       if (!mayCome) return this.read();
@@ -222,7 +222,7 @@ export class SinkList {
 
   #findChanges({ entries }: RegistryListing): RegistryChange[] {
     const listed = new Set(entries.map(({ path }) => path));
-    // A new registry gives the old revisions to other values.
+    // A new registry counts its revisions from the start, so an equal revision no longer means an equal value.
     const isNew = entries.find(({ path }) => path === sinksRoot)?.value !== this.salt;
     const changed = entries.filter(({ path, revision }) => isNew || this.#revisions.get(path) !== revision);
     return [
@@ -265,7 +265,7 @@ export class SinkList {
     const known = this.salt === undefined ? undefined : this.known;
     if (known === undefined) return;
     this.holdEarlier(known);
-    // The next reading replaces each of these keys.
+    // No key has the revision -1, so the next full read replaces all of them.
     for (const path of this.#revisions.keys()) this.#revisions.set(path, -1);
   }
 

@@ -19,7 +19,7 @@ export interface SinkMemoryDeps {
 const tableName = 'takers';
 /** Every other key is the id of a sink, which has a space. */
 const registryKey = 'registry';
-/** Many sinks start together, and each look costs as much as all of them. */
+/** A save compares the whole list with the table, and many sinks often start together. So changes are collected for this long. */
 const saveMs = 250;
 const saveAgainMs = 2000;
 

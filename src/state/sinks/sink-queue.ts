@@ -11,7 +11,10 @@ import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 /** Called once; without an error the sink has the event, or does not count any more. */
 export type OnDelivered = (error?: ClusterError) => void;
 
-/** One event for one sink. It is a class, because after one backlog V8 would make all later literals in the old heap. */
+/**
+ * One event for one sink. It is a class because of pretenuring: once many objects of a literal have lived long, as behind a stuck sink, V8 allocates all
+ * later ones in the old generation.
+ */
 export class Delivery implements Live<Delivery>, StreamDelivery {
   readonly event: KeptEvent;
   readonly key: string | undefined;
@@ -21,9 +24,9 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   liveNext: Delivery | undefined = undefined;
   livePrevious: Delivery | undefined = undefined;
   isLive = false;
-  /** It has waited for a beat. */
+  /** It was held for a batch, by `Beat` or `Linger`. */
   hasWaited = false;
-  /** It waits for a repetition. */
+  /** It waits for a tick to send it, because its own attempt or that of an earlier event has failed. */
   isUnsent = false;
   encoded: StreamDelivery['encoded'] = undefined;
 
@@ -76,7 +79,7 @@ export interface SinkQueueDeps {
   readonly onStuck?: () => void;
 }
 
-/** A sink that refuses at a limit has answered, so its disk and its nodes are not the cause. */
+/** The remedy for a sink that refuses at a limit. The usual advice to check its disks and nodes would mislead, because it does answer. */
 function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
   const end = 'Reports then go on by themselves.';
   if (readField(error?.details, 'isBackpressure') === true) {
@@ -93,31 +96,46 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
     : `It is full, and has whenFull: refuse. Repair the consumer or bridge that reads it, or raise its limit. ${end}`;
 }
 
+/** The period of the tick, which retries events and checks their deadlines. */
 const retryMs = 100;
-/** A sink that takes nothing gets at most this many repetitions each millisecond. */
+/** The retries per millisecond for a sink that accepts nothing. Without a limit, a full sink would refuse every waiting report in each tick (commit 543c55e20). */
 const stuckPerMs = 5;
 /** The smallest window of a tenant's rule. With a window of one, a single event that is always refused blocks the queue (commit 30aea367a). */
 const windowMin = 4;
-/** A sink with a window that has taken nothing for so long gets its repetitions less often. */
+/** A tenant's rule that has accepted nothing for this long is retried only every `stalledRetryMs`, because the retries of 150 stuck rules add up (commit f644ab219). */
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
 /** After its last refusal for lack of steps, a rule holds the senders back for so long. A sink that is stuck for another reason must not stop its whole tenant. */
 const holdMsMax = 1000;
-/** Longer than a burst or the takeover from a dead process, and so short that the events which wait can still be acknowledged. */
+/**
+ * After this wait a sink may get a backlog (decision 125). A burst or the failover from a dead process is over sooner, and the waiting reports can still
+ * meet their deadline.
+ */
 const stuckAfterMs = 5000;
-/** Longer than a takeover. */
+/** A sink that has accepted nothing for this long gets a warning. An ordinary failover is over sooner. */
 const concernAfterMs = 10_000;
-/** Devices may have moved to other nodes, and then no success on this one shows that a running sink works again. */
+/** A success ends that warning, but none comes if the devices have moved to other nodes. So for a running sink it also ends after this time without a waiting event. */
 const idleConcernMs = 60_000;
-/** Further events with a deadline get `overloaded`. Their rules limit those without one. */
+/** With this many events in the queue, further reports get `overloaded`. Outputs, which have no deadline, are never refused: their rules limit them. */
 const deliveriesMax = 100_000;
 /** The same for all sinks of a tenant together. A sink for which few events wait is not the cause, and takes further ones. */
 export const tenantDeliveriesMax = 50_000;
 const fewDeliveries = 100;
-/** The repetitions of one tick grow only with successes, because a refusal costs several times as much. */
+/** The bounds of the window. A refusal costs several times as much as a success, and thousands in one turn block a node for over 100 ms (commit 986ac0284). */
 const tickRepetitions = { min: 1024, max: 4096 };
+/**
+ * The next window is this many times the retries that the sink has accepted of the last one, as in the slow start of TCP. It dates from commit
+ * f96d16b7b, which records no measurement for it.
+ */
+const windowGrowth = 2;
 
-/** Brings events to one sink. After a failure they wait, and are sent again in their order. */
+/**
+ * The events that this node owes to one sink, in the order of their publication. Each is first _held_ until its batch leaves, and then _in flight_, together
+ * with any number of others. It ends when the sink accepts it, refuses it for good or is removed, or when its deadline passes.
+ *
+ * After any other failure it is _unsent_. While an event is unsent, new ones become unsent too, so that they do not overtake it. Each tick sends the oldest
+ * unsent events again. Their number is the _window_, which grows only while the sink accepts them.
+ */
 export class SinkQueue {
   readonly #deps: SinkQueueDeps;
   readonly #onTimer: () => void;
@@ -137,12 +155,15 @@ export class SinkQueue {
   #waitedAtMs = 0;
   #resendAtMs = 0;
   #awaitsTurn = false;
-  /** An event that shows how long all of them wait. A sink that is only too slow has successes, so `#stuckSinceMs` says nothing about it. */
+  /**
+   * A sink that is merely too slow needs a backlog too, but its successes keep resetting `#stuckSinceMs`. So the queue picks its newest event, and times
+   * how long that waits.
+   */
   #sample: Delivery | undefined;
   #sampleSinceMs: number | undefined;
   /** The last attempt that failed found no node, or no capacity. */
   #isRefusing = false;
-  /** Since the last repetitions. One without an answer must not count, or a node that is behind would get ever more of them. */
+  /** The retries that have succeeded since the last window was sent. Unanswered ones do not count, or a node that is behind would get ever larger windows. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
   /** Set until no event waits for a repetition, or for `holdMsMax`. */
@@ -250,7 +271,7 @@ export class SinkQueue {
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     if (!delivery.isLive) return false;
     this.#setUnsent(delivery, true);
-    // More events would share the same steps, until none of them reaches all its rules in time.
+    // The tenant's rules have used up their quota of steps. If its clients went on, ever more events would share that quota, until none reached all its rules in time.
     if (isBusyRefusal(error)) {
       const { clock, scheduling } = this.#deps;
       this.#busyAtMs = clock.now();
@@ -332,7 +353,7 @@ export class SinkQueue {
     for (const delivery of late) this.#finish(delivery, error);
   }
 
-  /** It looks only at the oldest events, because a stuck sink has tens of thousands. */
+  /** Sends one window of unsent events. The walk stops when the window is full, because a stuck sink has tens of thousands. */
   #repeat(nowMs: number): void {
     const count = Math.min(this.#findSentMax(), this.#unsentCount);
     const due: Delivery[] = [];
@@ -354,7 +375,7 @@ export class SinkQueue {
 
   #findSentMax(): number {
     const sentMin = this.#deps.scheduling.kind === 'tenant-rule' ? windowMin : tickRepetitions.min;
-    return Math.min(Math.max(sentMin, 2 * this.#acceptedCount), tickRepetitions.max);
+    return Math.min(Math.max(sentMin, windowGrowth * this.#acceptedCount), tickRepetitions.max);
   }
 
   #planResend(sentCount: number, nowMs: number): void {

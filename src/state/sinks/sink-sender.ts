@@ -35,7 +35,10 @@ export interface SinkSenderDeps {
   readonly explain: (sink: SinkEntry) => Silence;
 }
 
-/** The deadline of a call to another node. Several attempts fit into the deadline of a report, and each one chooses its node anew. */
+/**
+ * The deadline of a call to another node. Several attempts fit into the deadline of a report, and each one chooses its node anew. The value dates from
+ * commit 8085deb29, which records no measurement.
+ */
 const attemptTimeoutMs = 3000;
 const resolved = Promise.resolve();
 
