@@ -5,6 +5,7 @@ import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { isBadMessage } from '../../base/failures.js';
 import { findTenant } from '../../base/tenant-names.js';
 import { onGrid } from '../../base/time/grid.js';
+import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 
@@ -118,8 +119,7 @@ const concernAfterMs = 10_000;
 const idleConcernMs = 60_000;
 /** With this many events in the queue, further reports get `overloaded`. Outputs, which have no deadline, are never refused: their rules limit them. */
 const deliveriesMax = 100_000;
-/** The same for all sinks of a tenant together. A sink for which few events wait is not the cause, and takes further ones. */
-export const tenantDeliveriesMax = 50_000;
+/** All sinks of a tenant together are limited to `tenantWaitingMax`. A sink with fewer waiting events than this is not the cause, and still gets more. */
 const fewDeliveries = 100;
 /** The bounds of the window. A refusal costs several times as much as a success, and thousands in one turn block a node for over 100 ms (commit 986ac0284). */
 const tickRepetitions = { min: 1024, max: 4096 };
@@ -211,8 +211,8 @@ export class SinkQueue {
     const { size } = this.#open;
     if (size >= deliveriesMax) return new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`);
     if (scheduling.kind === 'operator') return undefined;
-    if (size < fewDeliveries || scheduling.waiting.count < tenantDeliveriesMax) return undefined;
-    const text = `${tenantDeliveriesMax} events wait for the sinks of the tenant, many of them for ${id}`;
+    if (size < fewDeliveries || scheduling.waiting.count < tenantWaitingMax) return undefined;
+    const text = `${tenantWaitingMax} events wait for the sinks of the tenant, many of them for ${id}`;
     return (this.#tenantRefusal ??= new ClusterError('overloaded', text));
   }
 

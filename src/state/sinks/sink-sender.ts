@@ -1,5 +1,6 @@
 import { ClusterError } from '../../base/errors.js';
 import { findBusTenant, findTenant } from '../../base/tenant-names.js';
+import { tenantWaitingOf } from '../../cluster/access/tenant-waiting.js';
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
@@ -54,7 +55,6 @@ const resolved = Promise.resolve();
 export class SinkSender {
   readonly #deps: SinkSenderDeps;
   readonly #queues = new Map<string, SinkQueue>();
-  readonly #waitingByTenant = new Map<string, { count: number }>();
   #lastOverload: { readonly text: string; readonly error: ClusterError } | undefined;
 
   constructor(deps: SinkSenderDeps) {
@@ -124,12 +124,11 @@ export class SinkSender {
   #createScheduling(sink: SinkEntry): SinkScheduling {
     const tenant = findTenant(sink.name);
     if (tenant === undefined) return { kind: 'operator' };
-    const turns = tenantTurnsOf(this.#deps.host.environment.clock);
-    const waiting = this.#waitingByTenant.get(tenant) ?? { count: 0 };
-    this.#waitingByTenant.set(tenant, waiting);
+    const { clock } = this.#deps.host.environment;
+    const turns = tenantTurnsOf(clock);
     return {
       kind: sink.kind === 'rule' ? 'tenant-rule' : 'tenant',
-      waiting,
+      waiting: tenantWaitingOf(clock, tenant).deliveries,
       holdSenders: () => turns.holdSenders(tenant),
       afterAttempts: (done) => turns.run(tenant, done),
       toTimedWork: (tick) => turns.toTimedWork(tenant, tick),

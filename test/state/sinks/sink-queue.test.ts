@@ -1,14 +1,9 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
+import { tenantWaitingMax } from '../../../src/cluster/access/tenant-waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import {
-  Delivery,
-  SinkQueue,
-  type SinkQueueDeps,
-  tenantDeliveriesMax,
-  type TenantScheduling,
-} from '../../../src/state/sinks/sink-queue.js';
+import { Delivery, SinkQueue, type SinkQueueDeps, type TenantScheduling } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 function forTenant(given: Partial<TenantScheduling>): TenantScheduling {
@@ -130,7 +125,7 @@ describe('the queue to a sink', () => {
       queue.add(new Delivery(event, undefined, clock.now() + 2000, (error) => codes.push(error?.code)));
     add(stuck);
     await clock.runAsync(10);
-    for (let left = tenantDeliveriesMax; left > 0; left -= 1) add(stuck);
+    for (let left = tenantWaitingMax; left > 0; left -= 1) add(stuck);
     add(other);
     assert.deepEqual(codes, ['overloaded']);
     await clock.runAsync(3000);
