@@ -102,8 +102,9 @@ export class SinkPublisher {
     const { host, list, lease } = this.#deps;
     const { id, timeoutMs = reportTimeoutMs, waitMs = timeoutMs, memo, lingers = false, ...given } = keepOptions;
     const needsRenewal = !list.isFresh;
-    if (needsRenewal && lease.refusesReports)
+    if (needsRenewal && lease.refusesReports) {
       return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
+    }
     const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
     const untilMs = host.environment.clock.now() + waitMs;
     const keeping = new Keeping();
