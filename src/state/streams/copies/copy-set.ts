@@ -14,7 +14,7 @@ import type { CopyStart } from './copy-peer.js';
 import { CopySender, sendableEnd } from './copy-sender.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
-import { LeaderWishes } from './leader-wishes.js';
+import { PreferredLeaders } from './preferred-leaders.js';
 import type { StrictEntry } from './strict-entry.js';
 
 /**
@@ -69,7 +69,7 @@ export class CopySet {
   readonly #leader: CopySetLeader;
   readonly #parts: CopyParts;
   readonly #choice: CopyChoice;
-  readonly #wishes: LeaderWishes;
+  readonly #wishes: PreferredLeaders;
   readonly #copies = new Map<string, Copy>();
   /** What the term and the registry got last. Not set while they may name a follower that is gone. */
   #agreed: readonly Copy[] | undefined;
@@ -98,7 +98,7 @@ export class CopySet {
     this.#parts = parts;
     const dataNodes = (): readonly DataNode[] => parts.dataNodes().filter((node) => this.#isSound(node));
     this.#choice = new CopyChoice(leader.held, { ...parts, dataNodes });
-    this.#wishes = new LeaderWishes(leader.held.row.stream, parts);
+    this.#wishes = new PreferredLeaders(leader.held.row.stream, parts);
   }
 
   /** The nodes that have every confirmed record too, in the order in which they would take over. */
@@ -112,7 +112,7 @@ export class CopySet {
     return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
   }
 
-  /** The complete follower to which this leader should hand over; see `LeaderWishes`. */
+  /** The complete follower to which this leader should hand over; see `PreferredLeaders`. */
   get successor(): string | undefined {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
   }

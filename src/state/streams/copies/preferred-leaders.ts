@@ -4,7 +4,7 @@ import type { CopyParts } from './copy-context.js';
 const patienceMs = 2000;
 
 /** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.wishForLeader`. */
-export class LeaderWishes {
+export class PreferredLeaders {
   /** Empty while this node has such work itself. */
   nodes: readonly string[] = [];
   readonly #stream: string;
