@@ -161,7 +161,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
-    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dismiss(resigning);
+    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dropDamaged(resigning);
     const note = this.#removed.find(id);
     if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });

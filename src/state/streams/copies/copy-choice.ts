@@ -8,6 +8,9 @@ import type { HeldStream } from './held-stream.js';
 
 type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
+/** The replicas of this many terms are tried first, because they may still have most records. Set in 5d8024e71, which cites no measurement. */
+const recentTerms = 3;
+
 /** Chooses the nodes for the followers of a stream. Each replica gets a zone and a host of its own if there are that many. */
 export class CopyChoice {
   readonly #held: Pick<HeldStream, 'row'>;
@@ -88,7 +91,7 @@ export class CopyChoice {
   #findBest(nodes: readonly DataNode[]): DataNode | undefined {
     const { stream, terms } = this.#held.row;
     const names = nodes.map(({ name }) => name);
-    const recent = terms.filter(({ copy }) => copy !== undefined).slice(-3);
+    const recent = terms.filter(({ copy }) => copy !== undefined).slice(-recentTerms);
     const partners = recent.toReversed().flatMap(replicasOfTerm);
     const partner = partners.find((name) => names.includes(name));
     return nodes[partner === undefined ? findRendezvous(stream, names) : names.indexOf(partner)];

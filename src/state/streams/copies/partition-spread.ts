@@ -29,7 +29,7 @@ export class PartitionSpread {
     for (const group of groups) {
       const move = nodes && this.#findMove(group, nodes);
       for (const { name, partition } of directory.findPartitions(group)) {
-        void replicas.get(name)?.leader?.copies.plan(partition.index === move?.index ? move : undefined);
+        void replicas.get(name)?.leader?.copies.policy.rebalance(partition.index === move?.index ? move : undefined);
       }
     }
   }
@@ -52,8 +52,12 @@ export class PartitionSpread {
     const known = directory.findPartitions(group);
     const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
       if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
-      const wishes = [...directory.findWishes(name), ...(directory.hasWish(name) ? [self] : [])];
-      return { leader, followers, heirs: followers.filter((node) => wishes.length === 0 || wishes.includes(node)) };
+      const preferred = [...directory.findWishes(name), ...(directory.hasWish(name) ? [self] : [])];
+      return {
+        leader,
+        followers,
+        electable: followers.filter((node) => preferred.length === 0 || preferred.includes(node)),
+      };
     });
     return whole.length === known[0]?.partition.count ? findPartitionMove(whole, nodes, [hostOf, zoneOf]) : undefined;
   }

@@ -1,7 +1,7 @@
 import type { CopyParts } from './copy-context.js';
 
-/** Nodes that start together do not begin their work at the same moment. */
-const patienceMs = 2000;
+/** Nodes that start together do not begin their work at the same moment, so the leader gets this time to begin its own. Set in bd26d8344, which cites no measurement. */
+const handoverDelayMs = 2000;
 
 /** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.wishForLeader`. */
 export class PreferredLeaders {
@@ -16,18 +16,18 @@ export class PreferredLeaders {
     this.#parts = parts;
   }
 
-  /** True if the last look has found a wish, also one that is too new for `nodes`. */
+  /** True if the last update has found a preferred leader, also one that is too new for `nodes`. */
   get isPending(): boolean {
     return this.#sinceMs !== undefined;
   }
 
   /** Sets `nodes`, which has `avoided` ones only if no other node has the work. A node that stops hands over in its own way. */
-  look(isLeaving: boolean, avoided: readonly string[]): void {
+  update(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;
     const all = isLeaving || directory.hasWish(this.#stream) ? [] : directory.findWishes(this.#stream);
-    const sound = all.filter((name) => !avoided.includes(name));
-    const nodes = sound.length > 0 ? sound : all;
+    const healthy = all.filter((name) => !avoided.includes(name));
+    const nodes = healthy.length > 0 ? healthy : all;
     this.#sinceMs = nodes.length === 0 ? undefined : (this.#sinceMs ?? clock.now());
-    this.nodes = this.#sinceMs !== undefined && clock.now() - this.#sinceMs >= patienceMs ? nodes : [];
+    this.nodes = this.#sinceMs !== undefined && clock.now() - this.#sinceMs >= handoverDelayMs ? nodes : [];
   }
 }

@@ -21,7 +21,7 @@ const mergerIdleMs = 60_000;
 /** How often the leader of a strict stream asks whether the registry still knows it. */
 const entryCheckMs = 10_000;
 /** The same for a degraded leader, which hands over as soon as the registry answers. */
-const reliefCheckMs = 500;
+const degradedCheckMs = 500;
 /** How often a leader that gets records notes how far they are confirmed. */
 const markMs = 5000;
 
@@ -56,31 +56,34 @@ export class ReplicatedLeader {
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
     const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
     this.copies = new CopySet({ ...leader, onChange: () => this.#claim() }, parts);
-    this.space = new SpaceSearch(held, parts, () => ({ complete: this.copies.names, able: this.#findRefuges() }));
+    this.space = new SpaceSearch(held, parts, () => ({
+      complete: this.copies.inSync.names,
+      able: this.#findDiskTargets(),
+    }));
     this.#entryCheckedAt = parts.clock.now();
     this.#markedAt = parts.clock.now();
   }
 
   /** The follower that takes over first. */
   get copy(): string | undefined {
-    return this.copies.names[0];
+    return this.copies.inSync.names[0];
   }
 
   /** What other nodes learn of the followers. */
   get copyNames(): CopyNames {
-    const { names, isFull } = this.copies;
-    return { copy: isFull ? (names[0] ?? this.#parts.self) : undefined, copies: names };
+    const { names } = this.copies.inSync;
+    return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
 
   /** The disk here has failed, is full, hangs or has lost files, and a follower can go on. */
   get mustHandOver(): boolean {
     const hasFailed = this.#log?.hasFailed === true || this.#held.lacksFiles;
-    return this.#heirs.some((name) => hasFailed || name === this.#betterCopy);
+    return this.#electable.some((name) => hasFailed || name === this.#betterCopy);
   }
 
   /** Another node is the leader or should be, or this one must begin again. */
   get mustLeave(): boolean {
-    return this.#hasStartFailed || this.copies.isReplaced || this.mustHandOver || this.#successor !== undefined;
+    return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
   }
 
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
@@ -95,8 +98,8 @@ export class ReplicatedLeader {
       ownLog: new OwnLog(this.#held, this.#trouble),
       state: this.#state,
       copies: () => confirmations.copies,
-      copyNodes: () => this.copies.names,
-      checkLeader: () => this.copies.checkLeader(),
+      copyNodes: () => this.copies.inSync.names,
+      checkLeader: () => this.copies.inSync.checkLeader(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
@@ -113,7 +116,7 @@ export class ReplicatedLeader {
     this.confirmations.expire();
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
-    const checkMs = this.copies.isAvoided ? reliefCheckMs : entryCheckMs;
+    const checkMs = this.copies.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
     if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
     if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
     if (this.#hosted === undefined) return;
@@ -136,29 +139,29 @@ export class ReplicatedLeader {
   /** Takes nothing new, and resolves when the rest is confirmed. */
   async drain(reason: ClusterError): Promise<void> {
     this.#hosted?.retire(reason);
-    if (!this.copies.canConfirm) return;
+    if (this.copies.inSync.state === 'stale') return;
     // The writers get the error.
     await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
   }
 
   /** Drains the stream if it should go to a certain follower, and resolves with that one. */
-  async yieldToSuccessor(): Promise<string | undefined> {
-    const successor = this.#successor;
-    const { isReplaced } = this.copies;
+  async prepareHandover(): Promise<string | undefined> {
+    const nextLeader = this.#nextLeader;
+    const { isDeposed } = this.copies.inSync;
     const { self, directory, logger } = this.#parts;
     const { stream } = this.#held.row;
-    if (successor === undefined || isReplaced || this.mustHandOver || directory.find(stream)?.home !== self) {
+    if (nextLeader === undefined || isDeposed || this.mustHandOver || directory.find(stream)?.home !== self) {
       return undefined;
     }
-    if (successor === this.space.refuge) {
+    if (nextLeader === this.space.target) {
       logger.warn('the disk is nearly full, so a stream moves to a replica that has free space', {
         stream,
-        copy: successor,
+        copy: nextLeader,
       });
-      await this.handOverRecording(successor);
-    } else if (successor === this.copies.relief) await this.handOverRecording(successor);
+      await this.handOverRecording(nextLeader);
+    } else if (nextLeader === this.copies.policy.handoverTarget) await this.handOverRecording(nextLeader);
     await this.drain(this.#movedError());
-    return successor;
+    return nextLeader;
   }
 
   stop(error: ClusterError): void {
@@ -208,16 +211,17 @@ export class ReplicatedLeader {
     if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
   }
 
-  get #successor(): string | undefined {
-    return this.space.refuge ?? this.copies.successor ?? this.copies.relief;
+  /** The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or balance. */
+  get #nextLeader(): string | undefined {
+    return this.space.target ?? this.copies.policy.preferredLeader ?? this.copies.policy.handoverTarget;
   }
 
   /**
    * The nodes that could take over. A new leader needs its disk to complete a follower. Until its first confirmation, the earlier replicas of a strict stream
    * lack nothing, and the registry decides among them.
    */
-  get #heirs(): readonly string[] {
-    const { names } = this.copies;
+  get #electable(): readonly string[] {
+    const { names } = this.copies.inSync;
     const { definition, terms } = this.#held.row;
     if (names.length > 0 || definition.strict !== true || this.confirmations.next > 0) return names;
     const last = terms.findLast(({ copy }) => copy !== undefined);
@@ -228,7 +232,7 @@ export class ReplicatedLeader {
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;
-    for (const name of this.#findRefuges()) {
+    for (const name of this.#findDiskTargets()) {
       try {
         await this.#parts.peer(name).tryDisk({ stream, id });
         // After a pause of this process, the disk only seemed to hang.
@@ -243,20 +247,20 @@ export class ReplicatedLeader {
   }
 
   /** The work of a leader, such as sending a queue, makes space on its disk. It could never go on if the stream left it for a node without that work. */
-  #findRefuges(): readonly string[] {
+  #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
-    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.#heirs;
+    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.#electable;
     // A node of an earlier release does not say what work it has.
     const earlier = dataNodes().flatMap(({ name, isCurrent }) => (isCurrent ? [] : name));
     const able = new Set([...directory.findWishes(stream), ...earlier]);
-    return this.#heirs.filter((name) => able.has(name));
+    return this.#electable.filter((name) => able.has(name));
   }
 
   /** A new registry must learn of the stream while its replicas are there. After a failure, the others could not enter it. */
   async #checkEntry(): Promise<void> {
     this.#entryCheckedAt = this.#parts.clock.now();
-    if (this.copy !== undefined) await this.copies.checkEntry();
+    if (this.copy !== undefined) await this.copies.inSync.checkRegistry();
   }
 
   #markConfirmed(): void {
@@ -281,7 +285,7 @@ export class ReplicatedLeader {
 
   #claim(): void {
     const { stream, definition, createdMs } = this.#held.row;
-    const changing = { term: this.copies.termNumber, ...this.copyNames };
+    const changing = { term: this.copies.inSync.termNumber, ...this.copyNames };
     const text = JSON.stringify(changing);
     if (this.confirmations.isEnded || text === this.#claimed) return;
     this.#claimed = text;

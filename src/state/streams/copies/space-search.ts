@@ -18,7 +18,7 @@ interface Copies {
 interface Answer {
   readonly atMs: number;
   /** A complete follower with space. */
-  readonly refuge: string | undefined;
+  readonly target: string | undefined;
   /** A replica has not answered, or it has space and is not complete yet. */
   readonly isOpen: boolean;
 }
@@ -42,16 +42,16 @@ export class SpaceSearch {
   }
 
   /** The follower to which the leader should hand over. */
-  get refuge(): string | undefined {
-    const refuge = this.#findAnswer()?.refuge;
-    return refuge !== undefined && this.#listCopies().able.includes(refuge) ? refuge : undefined;
+  get target(): string | undefined {
+    const target = this.#findAnswer()?.target;
+    return target !== undefined && this.#listCopies().able.includes(target) ? target : undefined;
   }
 
   /** See `LogOptions.mayDrop`. A disk that refuses records waits for no replica that is away. */
   mayDrop(isFull: boolean): boolean {
     const answer = this.#findAnswer();
     if (!this.#isAsking) void this.#ask();
-    if (answer === undefined || answer.refuge !== undefined) return false;
+    if (answer === undefined || answer.target !== undefined) return false;
     const nowMs = this.#parts.clock.now();
     this.#openSinceMs = answer.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
     return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= patienceMs;
@@ -70,8 +70,8 @@ export class SpaceSearch {
     const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
     this.#isAsking = true;
     const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
-    const refuge = able.find((_, index) => spaces[index] === true);
-    this.#answer = { atMs: clock.now(), refuge, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
+    const target = able.find((_, index) => spaces[index] === true);
+    this.#answer = { atMs: clock.now(), target, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
     this.#isAsking = false;
   }
 

@@ -20,7 +20,7 @@ import type {
   RemovalNote,
   StandbyRequest,
 } from './copy-peer.js';
-import { idleMs } from './copy-set.js';
+import { idleMs } from './copy-policy.js';
 import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError, isDiskFull } from './disk-trouble.js';
@@ -101,7 +101,7 @@ export class StreamReplica {
 
   /** True while a graceful shutdown of this node would make receipts wait for a new follower that another node can still get. */
   get isNeeded(): boolean {
-    return this.#leader?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
+    return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableCopy(this.row, this.#parts);
   }
 
   status(): ReplicaStatus {
@@ -334,7 +334,7 @@ export class StreamReplica {
 
   async #settle(): Promise<void> {
     if (this.#isSettled()) return;
-    if (this.#leader !== undefined) this.#successor = await this.#leader.yieldToSuccessor();
+    if (this.#leader !== undefined) this.#successor = await this.#leader.prepareHandover();
     await this.#stepDown();
     const place = this.#parts.directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#held.isOlderThan(place);

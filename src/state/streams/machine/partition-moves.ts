@@ -8,7 +8,7 @@ export interface PartitionReplicas {
   readonly leader: string;
   readonly followers: readonly string[];
   /** The followers that may become its leader. */
-  readonly heirs: readonly string[];
+  readonly electable: readonly string[];
 }
 
 /** The node `to` gets the replica of the follower `from`. Without `from`, it is a follower and becomes the leader. */
@@ -36,8 +36,8 @@ function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonl
   for (const [start, most] of counts) {
     const reached = new Set([start]);
     for (const node of reached) {
-      const steps = partitions.flatMap(({ leader, heirs }, index) => {
-        return leader === node ? heirs.flatMap((to) => (counts.has(to) ? { index, to } : [])) : [];
+      const steps = partitions.flatMap(({ leader, electable }, index) => {
+        return leader === node ? electable.flatMap((to) => (counts.has(to) ? { index, to } : [])) : [];
       });
       const [best] = steps.toSorted((one, other) => (counts.get(one.to) ?? 0) - (counts.get(other.to) ?? 0));
       if (best !== undefined && (counts.get(best.to) ?? 0) <= most - 2) return best;

@@ -9,7 +9,7 @@ const zoneOf = (node: string): string => node.charAt(0);
 /** Makes all moves, and returns how many have copied records. The first replica of a partition is its leader. */
 function spread(all: string[][], nodes: readonly string[], domains = [zoneOf]): number {
   for (let [count, copied] = [0, 0]; count < 1000; count += 1) {
-    const places = all.map(([leader = '', ...followers]) => ({ leader, followers, heirs: followers }));
+    const places = all.map(([leader = '', ...followers]) => ({ leader, followers, electable: followers }));
     const move = findPartitionMove(places, nodes, domains);
     if (move === undefined) return copied;
     const { index, from, to } = move;
@@ -69,8 +69,8 @@ describe('the moves of partitions', () => {
     );
   });
 
-  it('give nothing to a node that is left out, and no leader to a follower that is no heir', () => {
-    const all = Array.from({ length: 4 }, () => ({ leader: 'a', followers: ['b', 'c'], heirs: ['c'] }));
+  it('give nothing to a node that is left out, and no leader to a follower that is not electable', () => {
+    const all = Array.from({ length: 4 }, () => ({ leader: 'a', followers: ['b', 'c'], electable: ['c'] }));
     assert.equal(findPartitionMove(all, ['a', 'b'], []), undefined);
     assert.deepEqual(findPartitionMove(all, ['a', 'b', 'c'], []), { index: 0, to: 'c' });
   });
