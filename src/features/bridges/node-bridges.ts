@@ -185,7 +185,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     bus: node.bus,
     queues: createQueues(streams),
     wishForLeader: (queue) =>
-      streams.local === undefined ? () => undefined : streams.parts.directory.wishForLeader(queue),
+      streams.local === undefined ? () => undefined : streams.parts.directory.preferAsLeader(queue),
     sinks: durablePublisherOf(node),
     claims: nodeSinksOf(node),
     clock,

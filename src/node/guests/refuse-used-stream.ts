@@ -25,7 +25,7 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
   const isRunning = (): boolean =>
     isEmbedded
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))
-      : directory.hasWish(queue) || directory.findWishes(queue).length > 0;
+      : directory.isPreferredLeader(queue) || directory.findPreferredLeaders(queue).length > 0;
   if (!(await dataOwnersOf(host).stillExists(id))) {
     for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += lookMs) await sleep(clock, lookMs);
   }

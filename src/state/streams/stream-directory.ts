@@ -61,8 +61,8 @@ export interface PlacedPartition {
 
 /** The row of a node that can keep replicas. */
 const dataRow = '$data';
-/** With the name of a stream, the row of a node that wishes to be its leader. */
-const wishRow = '$wish ';
+/** With the name of a stream, the row of a node that is its preferred leader. */
+const preferredRow = '$wish ';
 
 /**
  * Knows the leader of each stream. Leaders write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
@@ -70,7 +70,7 @@ const wishRow = '$wish ';
  * others remember it until they stop.
  */
 export class StreamDirectory {
-  /** Grows when `dataNodes` or a wish of any node may have changed. */
+  /** Grows when `dataNodes` or the preferred leaders may have changed. */
   nodesRevision = 0;
   readonly #self: string;
   readonly #table: SharedTable;
@@ -81,7 +81,7 @@ export class StreamDirectory {
   readonly #compared = new Map<string, StreamPlace>();
   /** The leaders that are present, until a row of their stream changes. Each batch of records asks for its leader. */
   readonly #found = new Map<string, StreamPlace & { readonly present: true }>();
-  readonly #ownWishes = new Set<string>();
+  readonly #preferredHere = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
 
   constructor(self: string, table: SharedTable, memory: PlaceMemory | undefined) {
@@ -172,25 +172,25 @@ export class StreamDirectory {
   }
 
   /** Says that this node has work that only the leader of a stream can do, until the result is called. A leader without such work hands over. */
-  wishForLeader(name: string): () => void {
-    this.#table.set(wishRow + name, emptyBytes);
-    this.#ownWishes.add(name);
+  preferAsLeader(name: string): () => void {
+    this.#table.set(preferredRow + name, emptyBytes);
+    this.#preferredHere.add(name);
     this.nodesRevision += 1;
     return () => {
-      this.#ownWishes.delete(name);
+      this.#preferredHere.delete(name);
       this.nodesRevision += 1;
-      this.#table.remove(wishRow + name);
+      this.#table.remove(preferredRow + name);
     };
   }
 
-  /** True if this node wishes to be the leader of a stream. */
-  hasWish(name: string): boolean {
-    return this.#ownWishes.has(name);
+  /** True if this node is a preferred leader of a stream; see `preferAsLeader`. */
+  isPreferredLeader(name: string): boolean {
+    return this.#preferredHere.has(name);
   }
 
-  /** The other nodes that wish to be the leader of a stream. */
-  findWishes(name: string): readonly string[] {
-    const key = wishRow + name;
+  /** The other nodes that are preferred leaders of a stream. */
+  findPreferredLeaders(name: string): readonly string[] {
+    const key = preferredRow + name;
     const nodes = this.#table.nodes().filter((node) => node.name !== this.#self && this.#table.rowsOf(node).has(key));
     return nodes.map((node) => node.name);
   }

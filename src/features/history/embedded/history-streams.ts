@@ -77,7 +77,7 @@ export class HistoryStreams {
       this.partition === undefined || this.streams.local === undefined
         ? []
         : historyParts.filter((part) => part !== 'inbox');
-    const ends = parts.map((part) => this.streams.parts.directory.wishForLeader(this.nameOf(part)));
+    const ends = parts.map((part) => this.streams.parts.directory.preferAsLeader(this.nameOf(part)));
     return () => {
       for (const end of ends) end();
     };

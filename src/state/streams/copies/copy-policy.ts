@@ -100,7 +100,7 @@ export class CopyPolicy {
     if (state !== 'stored' || clock.now() - registrySeenAtMs > registryFreshMs) return undefined;
     const { stream } = this.#leader.held.row;
     // If this node has work that only the leader can do, the target must be able to continue it.
-    const able = directory.hasWish(stream) ? directory.findWishes(stream) : names;
+    const able = directory.isPreferredLeader(stream) ? directory.findPreferredLeaders(stream) : names;
     const electable = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && names.includes(name));
     return electable.find(({ name }) => able.includes(name) && (this.isLeaderAvoided || name === planned))?.name;
   }

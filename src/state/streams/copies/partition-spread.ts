@@ -52,7 +52,7 @@ export class PartitionSpread {
     const known = directory.findPartitions(group);
     const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
       if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
-      const preferred = [...directory.findWishes(name), ...(directory.hasWish(name) ? [self] : [])];
+      const preferred = [...directory.findPreferredLeaders(name), ...(directory.isPreferredLeader(name) ? [self] : [])];
       return {
         leader,
         followers,

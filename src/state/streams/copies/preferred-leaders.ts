@@ -3,7 +3,7 @@ import type { CopyParts } from './copy-context.js';
 /** Nodes that start together do not begin their work at the same moment, so the leader gets this time to begin its own. Set in bd26d8344, which cites no measurement. */
 const handoverDelayMs = 2000;
 
-/** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.wishForLeader`. */
+/** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.preferAsLeader`. */
 export class PreferredLeaders {
   /** Empty while this node has such work itself. */
   nodes: readonly string[] = [];
@@ -24,7 +24,8 @@ export class PreferredLeaders {
   /** Sets `nodes`, which has `avoided` ones only if no other node has the work. A node that stops hands over in its own way. */
   update(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;
-    const all = isLeaving || directory.hasWish(this.#stream) ? [] : directory.findWishes(this.#stream);
+    const all =
+      isLeaving || directory.isPreferredLeader(this.#stream) ? [] : directory.findPreferredLeaders(this.#stream);
     const healthy = all.filter((name) => !avoided.includes(name));
     const nodes = healthy.length > 0 ? healthy : all;
     this.#sinceMs = nodes.length === 0 ? undefined : (this.#sinceMs ?? clock.now());

@@ -250,10 +250,10 @@ export class ReplicatedLeader {
   #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
-    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.#electable;
+    if (this.#trouble.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
     // A node of an earlier release does not say what work it has.
     const earlier = dataNodes().flatMap(({ name, isCurrent }) => (isCurrent ? [] : name));
-    const able = new Set([...directory.findWishes(stream), ...earlier]);
+    const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
     return this.#electable.filter((name) => able.has(name));
   }
 

@@ -57,7 +57,7 @@ export function shouldDepose(
   const { strict, topics } = row.definition;
   if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
   // The stream would go back to the node whose work needs it.
-  return directory.hasWish(row.stream) || !directory.findWishes(row.stream).includes(leader);
+  return directory.isPreferredLeader(row.stream) || !directory.findPreferredLeaders(row.stream).includes(leader);
 }
 
 /** See `Term.isDoubtful`. */
