@@ -57,7 +57,7 @@ export class TopicOwners {
     });
   }
 
-  /** The topics as they are inside a tenant, where those of JSON come first. `undefined` if tenants have no others. */
+  /** @internal The topics as they are inside a tenant, where those of JSON come first. `undefined` if tenants have no others. */
   forTenants(): TopicOwners | undefined {
     const owners = this.#entries.map(({ owner }) => owner).filter(({ isOfOperator }) => isOfOperator !== true);
     return owners.length === 0 ? undefined : new TopicOwners([...jsonTopicOwners, ...owners]);

@@ -1,6 +1,6 @@
 import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.js';
 import { finishNow, type Sliced } from '../../base/time/slices.js';
-import type { Connection, ConnectionEnd } from '../../io/transport/connections.js';
+import type { ConnectionEnd, InnerConnection } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
 import type { ClientScheduler } from './client-scheduler.js';
 import { FrameIntake } from './frame-intake.js';
@@ -20,7 +20,7 @@ import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 export class RsocketLink implements Link, RsocketEffects {
   readonly id: number;
   readonly isDialer: boolean;
-  readonly connection: Connection;
+  readonly connection: InnerConnection;
   readonly engine: LinkEngine;
   /** The place of an accepted connection until its hello is over. */
   stranger: Stranger | undefined;
@@ -373,7 +373,7 @@ export class RsocketLink implements Link, RsocketEffects {
 export interface LinkDeps {
   readonly id: number;
   readonly isDialer: boolean;
-  readonly connection: Connection;
+  readonly connection: InnerConnection;
   readonly owner: LinkOwner;
   readonly clock: Clock;
   readonly pool: SlabPool;

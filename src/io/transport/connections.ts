@@ -64,12 +64,16 @@ export interface Connection {
   reserveReadTime?(): void;
   /** Optional: all bytes that have come, also those that TLS or WebSocket still holds back. */
   readonly countBytes?: (() => number) | undefined;
-  /** Optional: true if the other side has closed first, by a FIN of TCP and without a reset. */
-  readonly wasClosedByPeer?: boolean;
   /** Sends what is buffered, then closes both directions within a limited time. */
   end(): void;
   /** Closes at once. What is buffered is lost. */
   destroy(): void;
+}
+
+/** What our own connections add to the public type. Its members are optional, so that a program's `Connection` fits too. */
+export interface InnerConnection extends Connection {
+  /** True if the other side has closed first, by a FIN of TCP and without a reset. */
+  readonly wasClosedByPeer?: boolean;
 }
 
 /** The certificate of the other side of a TLS connection. */

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
+import type { ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.js';
 import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
@@ -38,7 +38,7 @@ export interface SocketConnectionDeps {
  * States: `open` -> `ending` (`end` was called; the rest is sent) -> `closed` -> `reported` (`onClosed` was called). `destroy` goes from
  * `open` or `ending` to `destroyed`, and the socket then reports `closed`.
  */
-export class SocketConnection implements Connection {
+export class SocketConnection implements InnerConnection {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly countBytes: (() => number) | undefined;

@@ -4,13 +4,14 @@ import { connect, type Socket } from 'node:net';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import type { InnerConnection } from '../../../src/io/transport/connections.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
 
 async function closeBehindBytes(close: (socket: Socket) => void): Promise<boolean | undefined> {
   const connections = new TcpConnections({ clock: new NodeClock(), metrics: noMetrics, logger: silentLogger });
   let report: (wasClosedByPeer: boolean | undefined) => void;
   const closed = new Promise<boolean | undefined>((resolve) => void (report = resolve));
-  const server = await connections.listen({ host: '127.0.0.1', port: 0 }, (connection) => {
+  const server = await connections.listen({ host: '127.0.0.1', port: 0 }, (connection: InnerConnection) => {
     connection.listen({
       onBytes: () => undefined,
       onDrain: () => undefined,

@@ -1,5 +1,5 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
+import type { ConnectionHandlers, InnerConnection } from '../../../io/transport/connections.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { type FrameAnswer, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
 import { atGridBefore } from '../../../base/time/grid.js';
@@ -35,7 +35,7 @@ export interface ChannelOwner {
 
 /** What a channel needs. */
 export interface ChannelDeps {
-  readonly connection: Connection;
+  readonly connection: InnerConnection;
   readonly clock: Clock;
   /** If more bytes than this wait to be sent, nothing is read until all of them are sent. */
   readonly bufferedBytesMax: number;
