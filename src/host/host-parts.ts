@@ -11,7 +11,7 @@ import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeStorage } from '../io/storage/api.js';
 
-/** What every feature and module takes from its node. */
+/** What every feature and module takes from its node. Programs see it as `node.parts`, so it and the types behind it are frozen. */
 export interface HostParts {
   readonly clock: Clock;
   readonly random: Random;

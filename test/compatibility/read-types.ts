@@ -43,19 +43,24 @@ export function createProgram(files: readonly string[], paths: ts.MapLike<string
 
 /** The public types of one checkout. */
 export class PublicTypes {
-  readonly #checker: ts.TypeChecker;
+  readonly checker: ts.TypeChecker;
   /** By `entry value name` and `entry type name`. */
   readonly #exports = new Map<string, Place>();
   readonly #names = new Map<ts.Type, string>();
 
   constructor(folder: string) {
     const program = createProgram(Object.values(entries).map((path) => join(folder, path)));
-    this.#checker = program.getTypeChecker();
+    this.checker = program.getTypeChecker();
     for (const [entry, path] of Object.entries(entries)) {
       const file = program.getSourceFile(join(folder, path));
-      const module = file && this.#checker.getSymbolAtLocation(file);
-      for (const symbol of module ? this.#checker.getExportsOfModule(module) : []) this.#addExport(entry, symbol);
+      const module = file && this.checker.getSymbolAtLocation(file);
+      for (const symbol of module ? this.checker.getExportsOfModule(module) : []) this.#addExport(entry, symbol);
     }
+  }
+
+  /** The types of an export such as `scalebus type NodeParts`: several for a union, and none if it is missing. */
+  typesOf(root: string): readonly ts.Type[] {
+    return this.#exports.get(root)?.types ?? [];
   }
 
   /** Follows every way. It stops at a type that has a public name, because that type has its own lines. */
@@ -93,14 +98,14 @@ export class PublicTypes {
 
   #addExport(entry: string, exported: ts.Symbol): void {
     const isAlias = (exported.flags & ts.SymbolFlags.Alias) !== 0;
-    const symbol = isAlias ? this.#checker.getAliasedSymbol(exported) : exported;
+    const symbol = isAlias ? this.checker.getAliasedSymbol(exported) : exported;
     const isTypeOnly = exported.declarations?.some((node) => ts.isTypeOnlyExportDeclaration(node)) === true;
     if ((symbol.flags & ts.SymbolFlags.Value) !== 0 && !isTypeOnly) {
-      const types = this.#split(this.#checker.getTypeOfSymbol(symbol));
+      const types = this.#split(this.checker.getTypeOfSymbol(symbol));
       this.#exports.set(`${entry} value ${exported.name}`, { types, words: [] });
     }
     if ((symbol.flags & ts.SymbolFlags.Type) === 0) return;
-    const [root, type] = [`${entry} type ${exported.name}`, this.#checker.getDeclaredTypeOfSymbol(symbol)];
+    const [root, type] = [`${entry} type ${exported.name}`, this.checker.getDeclaredTypeOfSymbol(symbol)];
     // Programs can add members to an interface, but not to another type.
     const words = (symbol.flags & ts.SymbolFlags.Interface) === 0 ? [] : ['interface'];
     this.#exports.set(root, { types: this.#split(type), words });
@@ -108,14 +113,14 @@ export class PublicTypes {
   }
 
   #findName(type: ts.Type): string | undefined {
-    const generic = type.aliasSymbol && this.#checker.getDeclaredTypeOfSymbol(type.aliasSymbol);
+    const generic = type.aliasSymbol && this.checker.getDeclaredTypeOfSymbol(type.aliasSymbol);
     const target = isReference(type) ? type.target : generic;
     return this.#names.get(type) ?? (target && this.#names.get(target));
   }
 
   #describe({ types, words }: Place, isRoot: boolean): readonly string[] {
     const kinds = types.flatMap((type) => {
-      if ((type.flags & told) !== 0) return [this.#checker.typeToString(type)];
+      if ((type.flags & told) !== 0) return [this.checker.typeToString(type)];
       const name = isRoot ? undefined : this.#findName(type);
       if (name !== undefined) return [name];
       const signatures = type.getCallSignatures();
@@ -139,13 +144,13 @@ export class PublicTypes {
   /** The parameter of an exported function may have a wider type, if the compiler accepts the recorded type for it. */
   #isStillTaken(way: string, { types }: Place, word: string): boolean {
     const named = /^\S+ value \w+ \(\d+\)$/.test(way) ? this.#exports.get(word) : undefined;
-    return named?.types.every((one) => types.some((type) => this.#checker.isTypeAssignableTo(one, type))) === true;
+    return named?.types.every((one) => types.some((type) => this.checker.isTypeAssignableTo(one, type))) === true;
   }
 
   #countNeeded({ parameters }: ts.Signature): number {
     return parameters.filter(
       ({ valueDeclaration: node }) =>
-        node !== undefined && ts.isParameter(node) && !node.dotDotDotToken && !this.#checker.isOptionalParameter(node),
+        node !== undefined && ts.isParameter(node) && !node.dotDotDotToken && !this.checker.isOptionalParameter(node),
     ).length;
   }
 
@@ -164,7 +169,7 @@ export class PublicTypes {
   }
 
   #stepsOfOne(type: ts.Type): ReadonlyArray<readonly [step: string, type: ts.Type, word?: string]> {
-    const checker = this.#checker;
+    const checker = this.checker;
     if (isFromLibrary(type)) {
       const contents = isReference(type) ? checker.getTypeArguments(type) : [];
       return contents

@@ -1,6 +1,10 @@
-/** Programs that were written against a release still find their names and types. Today may have more. */
+/** Programs that were written against a release still find their names and types. Today may have more, except in the frozen types. */
 import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { recordedReleases, todayFolder } from './history.js';
+import { listReachableMembers } from './reachable-members.js';
 import { PublicTypes } from './read-types.js';
 import { assertNoLoss, findLosses, readFacts } from './record-file.js';
 
@@ -30,4 +34,43 @@ describe('today exports what the releases exported @slow', function exported() {
       assertNoLoss(findLosses(new Map([...recorded].filter(([way]) => hasParent(way))), today));
     });
   }
+
+  it('and no further member in the types behind node.parts and SessionOwner', () => {
+    const lines = readFileSync(join(import.meta.dirname, 'frozen-members.txt'), 'utf8').split('\n');
+    const frozen = lines.filter((line) => /^\w/.test(line));
+    const today = listReachableMembers(types, ['NodeParts', 'SessionOwner']);
+    const changes = [
+      ...today.filter((line) => !frozen.includes(line)).map((line) => `${line} is new`),
+      ...frozen.filter((line) => !today.includes(line)).map((line) => `${line} is gone`),
+    ];
+    assert.ok(
+      changes.length === 0,
+      `these types are frozen; see "Public types" in docs/style.md:\n${changes.join('\n')}`,
+    );
+  });
+});
+
+describe('the list of reachable members', () => {
+  it('follows bases, parameters, results and generics, and leaves out what programs cannot see', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-members-'));
+    try {
+      mkdirSync(join(folder, 'src'));
+      writeFileSync(
+        join(folder, 'src/index.ts'),
+        `interface Base { inherited: 1 }
+        class Item { #secret = 1; size = 1 }
+        interface Box<T> { map<U>(change: (value: T) => U): Box<U> }
+        interface Inner extends Root { own: 1 }
+        export interface Root extends Base {
+          open(options?: { a: 1 } | { b: 1 }): Promise<Box<Item>[]>;
+          /** @internal */
+          inner: Inner;
+        }`,
+      );
+      const expected = ['Box.map', 'Item.size', 'Root.inherited', 'Root.open', 'Root.open(0).a', 'Root.open(0).b'];
+      assert.deepEqual(listReachableMembers(new PublicTypes(folder), ['Root']), expected);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
 });
