@@ -2,7 +2,7 @@ import { after } from '../../src/base/clock.js';
 import { readField } from '../../src/base/errors.js';
 import { bytesToText } from '../../src/base/text.js';
 import type { TransportMessage } from '../../src/features/devices/api/device.js';
-import { SimDevice, SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
+import { SimDevice, SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 

@@ -1,5 +1,5 @@
 import { after } from '../../src/base/clock.js';
-import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 /** What a watcher on another node saw after one of three nodes was killed. Times are simulated. */

@@ -2,7 +2,7 @@
  * Simulates the shortest suspicion in small clusters. Two or three nodes have too few observers, but must still survive
  * a stall of five seconds.
  */
-import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.js';
 import type { Extent } from './extent.js';
 import { quantile, type Teller } from './tell.js';
 

@@ -1,6 +1,6 @@
 /** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
 import { SeededRandom } from '../../src/base/random.js';
-import { SimMembers } from '../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.js';
 import { quantile, type Teller } from './tell.js';
 import type { Extent } from './extent.js';
 

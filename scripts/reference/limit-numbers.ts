@@ -45,7 +45,7 @@ let allConstants: readonly Constant[] | undefined;
 function readAllConstants(): readonly Constant[] {
   allConstants ??= ['src', 'web']
     .flatMap(listSourceFiles)
-    .filter((path) => !/^src\/testing\/|\/sim\//.test(path))
+    .filter((path) => !path.startsWith('src/testing/'))
     .flatMap(readConstants);
   return allConstants;
 }

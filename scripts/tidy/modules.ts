@@ -57,7 +57,7 @@ export const permits: readonly Permit[] = [
   { name: /^rxjs$/, files: usesRxjs, dynamic: true },
   // NestJS has loaded all of RxJS already, and only the tests of users load the conformance suites.
   { name: /^rxjs$/, files: /^(clients\/nestjs|testing\/conformance)\// },
-  { name: /^node:/, files: /^(io|node|console|cli|testing)\/|\/sim\// },
+  { name: /^node:/, files: /^(io|node|console|cli|testing)\// },
   { name: /^node:/, files: /^host\/run-in-one-process\.ts$|\/commands\// },
   { name: /^node:(async_hooks|module|crypto|util)$/, files: /^(cluster\/rpc|clients\/nestjs)\// },
   ...featuresWithNode.map((files) => ({ name: /^node:/, files })),
@@ -81,7 +81,7 @@ export const permits: readonly Permit[] = [
   { name: /^cborg$/, files: /^features\/devices\/formats\/cbor\.ts$/ },
   { name: /^serialport$/, files: /^io\/transport\/serial-lines\.ts$/, dynamic: true },
   // Simulated MQTT clients do not share their packet code with the broker.
-  { name: /^mqtt-packet$/, files: /\/sim\// },
+  { name: /^mqtt-packet$/, files: /^testing\/scenarios\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
   { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
@@ -115,13 +115,12 @@ export const realTime: readonly RegExp[] = [
 ];
 
 /**
- * The entry of `folders` that a file of `src` belongs to, and the file's own folder when none is named. A `sim/` folder
- * counts as part of `testing`. A file outside `src` belongs to none.
+ * The entry of `folders` that a file of `src` belongs to, and the file's own folder when none is named.
+ * A file outside `src` belongs to none.
  */
 export function folderOf(path: string): string | undefined {
   if (!path.startsWith('src/')) return undefined;
   if (path === 'src/index.ts') return '.';
-  if (path.includes('/sim/')) return 'testing';
   return folders.find((name) => path.startsWith(`src/${name}/`)) ?? (path.split('/').slice(1, -1).join('/') || path);
 }
 

@@ -5,7 +5,7 @@ import type { Datagrams } from '../io/transport/datagrams.js';
 import { SimFaults } from './sim-network-faults.js';
 import { SimHost, type SimHostOptions } from './simulator-host.js';
 import type { Simulator } from './simulator.js';
-import { SimDisk } from '../io/storage/sim/sim-disk.js';
+import { SimDisk } from './sim-disk.js';
 
 /** What a node on a simulated machine uses. */
 export interface SimMachine {

@@ -1,25 +1,25 @@
-import { bridgeScenario } from '../features/bridges/sim/bridge-scenario.js';
-import { sessionsScenario } from '../features/broker/sim/sessions-scenario.js';
-import { busScenario } from '../cluster/bus/sim/bus-scenario.js';
-import { devicesScenario } from '../features/devices/sim/devices-scenario.js';
-import { edgeScenario } from '../features/edge/sim/edge-scenario.js';
-import { eventScenario } from './event-scenario.js';
-import { historyScenario } from '../features/history/sim/history-scenario.js';
-import { membershipScenario } from '../cluster/membership/sim/membership-scenario.js';
-import { nodeScenario } from './node-scenario.js';
-import { placementScenario } from '../state/placement/sim/placement-scenario.js';
-import { jobScenario } from '../features/jobs/sim/job-scenario.js';
-import { raftScenario } from '../state/registry/sim/raft-scenario.js';
-import { registryScenario } from '../state/registry/sim/registry-scenario.js';
-import { callScenario } from '../cluster/rpc/sim/rpc-seed.js';
-import { reportsScenario } from '../state/sinks/sim/reports-scenario.js';
-import { alarmsScenario } from '../state/sinks/sim/alarms-scenario.js';
-import { rolloutScenario } from '../features/rollouts/sim/rollout-scenario.js';
-import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
+import { bridgeScenario } from './scenarios/bridges/bridge-scenario.js';
+import { sessionsScenario } from './scenarios/broker/sessions-scenario.js';
+import { busScenario } from './scenarios/bus/bus-scenario.js';
+import { devicesScenario } from './scenarios/devices/devices-scenario.js';
+import { edgeScenario } from './scenarios/edge/edge-scenario.js';
+import { eventScenario } from './scenarios/bus/event-scenario.js';
+import { historyScenario } from './scenarios/history/history-scenario.js';
+import { membershipScenario } from './scenarios/membership/membership-scenario.js';
+import { nodeScenario } from './scenarios/node/node-scenario.js';
+import { placementScenario } from './scenarios/placement/placement-scenario.js';
+import { jobScenario } from './scenarios/jobs/job-scenario.js';
+import { raftScenario } from './scenarios/registry/raft-scenario.js';
+import { registryScenario } from './scenarios/registry/registry-scenario.js';
+import { callScenario } from './scenarios/rpc/rpc-seed.js';
+import { reportsScenario } from './scenarios/sinks/reports-scenario.js';
+import { alarmsScenario } from './scenarios/sinks/alarms-scenario.js';
+import { rolloutScenario } from './scenarios/rollouts/rollout-scenario.js';
+import { rulesScenario } from './scenarios/rules/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
-import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
-import { streamScenario } from '../state/streams/sim/stream-scenario.js';
-import { logScenario } from '../io/storage/sim/log-scenario.js';
+import { copiesScenario } from './scenarios/streams/copies-scenario.js';
+import { streamScenario } from './scenarios/streams/stream-scenario.js';
+import { logScenario } from './scenarios/storage/log-scenario.js';
 
 /** The scenarios that `npm run sim` runs. All seeds of them must pass. */
 export const simScenarios: readonly SimScenario[] = [

@@ -13,7 +13,7 @@ import { createNode } from '../../src/node/create-node.js';
 import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
 import { concernsOf } from '../../src/host/concerns.js';
-import { MemoryRegistry } from '../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../src/testing/memory-registry.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
 import { joinTimeoutMs } from '../patient-join.js';

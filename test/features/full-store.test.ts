@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { defineObject } from '../../src/features/objects/define-object.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { LogStateStore } from '../../src/io/storage/state/log-state-store.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { TokenList } from '../../src/node/logins/token-list.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
-import { SimRules, textToRules } from '../../src/features/rules/sim/sim-rules.js';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
+import { SimRules, textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { tokenFolder } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { cautiousMs } from '../../src/base/time/cautious-time.js';
 import { probationMs } from '../../src/base/time/clock-check.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { operationsContract } from '../../src/features/operations/operations-contract.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { bytesToText } from '../../src/base/text.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { operate } from '../../src/features/operations/operations-contract.js';
 import { concernsOf, type HealthCheck, healthChecks } from '../../src/host/concerns.js';
 import { GrowingBacklogs } from '../../src/host/growing-backlogs.js';

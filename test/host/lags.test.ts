@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { runSimHistory } from '../../src/features/history/sim/sim-history.js';
+import { runSimHistory } from '../../src/testing/scenarios/history/sim-history.js';
 import { Lags, lagsOf } from '../../src/host/lags.js';
 import type { Metrics } from '../../src/io/metrics/api.js';
 import { noMetrics } from '../../src/io/metrics/no-metrics.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../src/base/clock.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { readinessOf } from '../../src/host/readiness.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 import { connect, cutOff, nodes, startBrokers } from '../features/broker/cluster-fixture.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { SeededRandom } from '../../src/base/random.js';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
-import { RegistryLoad } from '../../src/state/registry/sim/registry-load.js';
+import { RegistryLoad } from '../../src/testing/scenarios/registry/registry-load.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually, Programs } from './process-fixture.js';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { must } from '../../src/base/assert.js';
 import { sleep } from '../../src/base/time/waiting.js';
-import { SimTarget } from '../../src/features/bridges/sim/sim-target.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
+import { SimTarget } from '../../src/testing/scenarios/bridges/sim-target.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { type ClusterNode, defineObject } from '../../src/index.js';
 import { registry as registryFeature } from '../../src/state/registry/feature.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../src/base/assert.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { findOpening } from '../../src/host/readiness.js';
-import { type SimDisk, soundDisk } from '../../src/io/storage/sim/sim-disk.js';
+import { type SimDisk, soundDisk } from '../../src/testing/sim-disk.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 import { Outage, timeToWork, startNodes } from './outages.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { MemoryRpc } from '../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../src/testing/scenarios/rpc/memory-rpc.js';
 import { after, type Clock } from '../../src/base/clock.js';
 import { sleep } from '../../src/base/time/waiting.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { Simulator } from '../../src/testing/simulator.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../src/base/logger.js';
 import { sleep } from '../../src/base/time/waiting.js';
 import { concernsOf } from '../../src/host/concerns.js';
-import { SimFile } from '../../src/io/storage/sim/sim-file.js';
+import { SimFile } from '../../src/testing/sim-file.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { CountedMetrics } from '../testing/counted-metrics.js';
 import { absences, isRemoved, Outage, profiles, startNodes, timeToWork, timeUntil, useAll } from './outages.js';

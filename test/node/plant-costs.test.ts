@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { every } from '../../src/base/time/every.js';
-import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { beatMs } from '../../src/state/sinks/beat.js';

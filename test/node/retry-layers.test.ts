@@ -3,7 +3,7 @@ import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.js';
 import { notExecuted } from '../../src/cluster/rpc/not-executed.js';
 import { must } from '../../src/base/assert.js';
 import { ClusterError, type ErrorCode } from '../../src/base/errors.js';
-import { type Arrival, SimTarget } from '../../src/features/bridges/sim/sim-target.js';
+import { type Arrival, SimTarget } from '../../src/testing/scenarios/bridges/sim-target.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';

@@ -10,7 +10,7 @@ import { startMosquitto, untilListening } from '../../bench/harness/mosquitto.js
 import { freePort } from '../../bench/harness/ports.js';
 import { createProgram } from '../../src/cli/commands.js';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
-import { addsUp } from '../../src/features/bridges/sim/bridge-checker.js';
+import { addsUp } from '../../src/testing/scenarios/bridges/bridge-checker.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { lineToPattern } from '../docs/run-snippets.js';
 import { readNamedBlock } from '../docs/snippets.js';

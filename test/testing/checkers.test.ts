@@ -7,7 +7,7 @@ import { simScenarios } from '../../src/testing/sim-scenarios.js';
 describe('the checkers of the simulator', () => {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .map((path) => `src/${path.replaceAll(sep, '/')}`)
-    .filter((path) => /\/(sim|testing)\/[^/]+\.ts$/.test(path));
+    .filter((path) => /^src\/testing\/.+\.ts$/.test(path));
   const checkers = files.filter((path) => path.endsWith('-checker.ts'));
 
   it('are used by every scenario, directly or through a file beside it', () => {

@@ -5,8 +5,8 @@ import { sleep } from '../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
-import { type RegistryFixture, RegistryTest } from '../../state/registry/sim/registry-fixture.js';
-import { RegistryLoad } from '../../state/registry/sim/registry-load.js';
+import { type RegistryFixture, RegistryTest } from './registry-fixture.js';
+import { RegistryLoad } from '../scenarios/registry/registry-load.js';
 import { describeCases, type TestRunner } from './suite.js';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;

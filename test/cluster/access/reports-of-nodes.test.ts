@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import { allRights, key, TenantSite } from './tenant-site.js';

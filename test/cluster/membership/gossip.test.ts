@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spreadBytesMax } from '../../../src/base/limits.js';
-import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
 describe('what users gossip', function suite() {
   // Simulated time is cheap; a busy computer takes longer for it.

@@ -5,7 +5,7 @@ import type { MemberLife } from '../../../src/cluster/membership/machine/catalog
 import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.js';
 import { PacketWriter } from '../../../src/cluster/membership/machine/packet.js';
 import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
-import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
 describe('a cluster of swim memberships holds', () => {
   it('when three hundred nodes join within a second @slow', async function storm() {

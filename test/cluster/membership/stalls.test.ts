@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/base/random.js';
-import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
 describe('a member that stands still', () => {
   for (const count of [2, 3, 5, 16]) {

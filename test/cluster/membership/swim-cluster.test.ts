@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { localMembership } from '../../../src/cluster/membership/membership-options.js';
-import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
 describe('a simulated cluster of swim memberships', function cluster() {
   // Simulated time is cheap; a busy computer takes longer for it.

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import type { LogFields } from '../../../src/base/logger.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
 
 describe('what a program gives to the membership', function userCode() {
   this.timeout(120_000);

@@ -7,7 +7,7 @@ import { PayloadView } from '../../../src/base/payload-view.js';
 import { SeededRandom } from '../../../src/base/random.js';
 import type { LaneCodec } from '../../../src/io/codec/api.js';
 import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/cluster/link/api.js';
-import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 interface Reading {

@@ -9,7 +9,7 @@ import { must } from '../../../src/base/assert.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const thermostat = defineService('thermostat', {

@@ -1,7 +1,7 @@
 import { checkRpc } from '../../../src/testing/conformance/rpc.js';
 import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { SimNetwork } from '../../../src/testing/sim-network.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { silentLogger } from '../../../src/base/logger.js';

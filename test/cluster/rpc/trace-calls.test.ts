@@ -14,7 +14,7 @@ import { call, defineService, stream } from '../../../src/cluster/rpc/contract.j
 import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
 import { traceCalls } from '../../../src/cluster/rpc/trace-calls.js';
 import { ClusterError } from '../../../src/base/errors.js';
-import { MemoryRpc } from '../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const chain = defineService('chain', {

@@ -3,7 +3,7 @@ import { parse } from 'yaml';
 import { readBridge } from '../../../src/features/bridges/file/read-bridge.js';
 import { bridgeEnds } from '../../../src/features/bridges/bridge-ends.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { BridgeLab } from './bridge-lab.js';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { BridgeInfo } from '../../../src/features/bridges/api.js';
-import { addsUp } from '../../../src/features/bridges/sim/bridge-checker.js';
-import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
+import { addsUp } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 type Fields = Record<string, unknown>;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findArrivalFaults } from '../../../src/features/bridges/sim/bridge-checker.js';
-import { targetFaults } from '../../../src/features/bridges/sim/sim-target.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { findArrivalFaults } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
+import { targetFaults } from '../../../src/testing/scenarios/bridges/sim-target.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
 describe('the failover of a bridge @slow', function () {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { bridgeToLine } from '../../../src/features/bridges/commands/bridge-lines.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { BridgeLab } from './bridge-lab.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
-import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';

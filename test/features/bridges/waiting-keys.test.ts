@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { BridgeEnd, BridgeFailure, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
 describe('a bridge with many messages that wait among delivered ones', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { connect, otherNode, startBrokers, total } from './cluster-fixture.js';
 
 describe('a login that its client has given up', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import type { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { MessageOutcome } from '../../../src/features/devices/api/device.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, startBrokers } from './cluster-fixture.js';

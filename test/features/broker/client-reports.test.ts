@@ -3,7 +3,7 @@ import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { clientToLines } from '../../../src/features/broker/commands/client-lines.js';
 import { brokerContract } from '../../../src/features/broker/operations.js';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { collect } from '../devices/directory/fleet-fixture.js';
 import { connect, numbers, publish } from './cluster-fixture.js';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { BrokerCounters } from '../../../src/features/broker/broker-counters.js';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 
 export const nodes = ['a', 'b', 'c'] as const;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { offlineMsMax } from '../../../src/features/broker/cluster/offline-events.js';
-import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { connect, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
 
 /** The topics whose messages node b sends to other nodes. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { every } from '../../../src/base/time/every.js';
-import { findWillFaults } from '../../../src/features/broker/sim/sessions-checker.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { findWillFaults } from '../../../src/testing/scenarios/broker/sessions-checker.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 

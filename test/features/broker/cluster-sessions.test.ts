@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findDeliveryFaults } from '../../../src/features/broker/sim/sessions-checker.js';
-import { sessionsScenario } from '../../../src/features/broker/sim/sessions-scenario.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { findDeliveryFaults } from '../../../src/testing/scenarios/broker/sessions-checker.js';
+import { sessionsScenario } from '../../../src/testing/scenarios/broker/sessions-scenario.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import {
   beginStop,
   connect,

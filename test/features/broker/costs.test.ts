@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { wan } from '../../../src/cluster/membership/node-profiles.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';

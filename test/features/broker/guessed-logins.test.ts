@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { IConnectPacket } from 'mqtt-packet';
 import { readField } from '../../../src/base/errors.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
 import { Site } from '../devices/network/listeners/site.js';
 import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';

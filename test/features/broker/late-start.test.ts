@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 

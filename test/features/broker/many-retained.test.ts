@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { connect } from './cluster-fixture.js';
 
 /** `SCALEBUS_RETAINED=1000000` runs the full size, which takes about a minute. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { collect } from '../devices/directory/fleet-fixture.js';
 import { connect, numbers, startBrokers } from './cluster-fixture.js';
 

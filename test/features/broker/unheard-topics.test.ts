@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { must } from '../../../src/base/assert.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import type { NodeHost } from '../../../src/node/node-host.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { toClusterName } from '../../../src/base/tenant-names.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
 import { typeCommand } from '../../cli/sim-command.js';
 import { readNamedBlock } from '../../docs/snippets.js';

@@ -3,7 +3,7 @@ import type { Account } from '../../../src/cluster/access/options.js';
 import { readField } from '../../../src/base/errors.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import type { TransportMessage } from '../../../src/features/devices/api/device.js';
-import { SimDevice, SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { questionHandlers } from '../../../src/features/edge/questions/question-handlers.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { settleLoading } from '../../settle-loading.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
 import { EdgePair } from './edge-pair.js';
 
 /** An edge whose position has changed since it was stored, when its disk becomes full. */

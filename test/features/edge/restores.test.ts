@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StreamDefinition } from '../../../src/state/streams/api.js';
-import type { DiskBackup } from '../../../src/io/storage/sim/sim-disk.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import type { DiskBackup } from '../../../src/testing/sim-disk.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { EdgePair } from './edge-pair.js';
 
 /** One way in which a stream `copy` collects a stream `readings`. */

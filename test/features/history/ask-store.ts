@@ -1,4 +1,4 @@
-import { neverCancelled } from '../../../src/features/history/sim/sim-history.js';
+import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.js';
 import type { HistorySeries } from '../../../src/features/history/api.js';
 import type { HistoryStore } from '../../../src/features/history/history-store.js';
 import { AnswerBuilder } from '../../../src/features/history/machine/answer-builder.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
 import { defineJob, type Jobs } from '../../../src/index.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const invoice = defineJob('invoice', {

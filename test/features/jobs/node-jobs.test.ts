@@ -18,7 +18,7 @@ import type {
 import { jobs as jobsFeature } from '../../../src/features/jobs/feature.js';
 import { listStates } from '../../../src/features/jobs/job-states.js';
 import { hostOf } from '../../../src/host/host-of.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 let sim: SimCluster;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../src/base/clock.js';
 import { defineObject } from '../../../src/index.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
 
 const seeds = upTo(Number(process.env['OBJECT_SEEDS'] ?? 1));

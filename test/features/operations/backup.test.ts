@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { BusyCluster, nodes } from './busy-cluster.js';
 import { must } from '../../../src/base/assert.js';
 import { writeRestoreNote } from '../../../src/host/restore-note.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 export const nodes = ['a', 'b', 'c'] as const;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.js';
 import { messageHoldOf } from '../../../src/features/devices/api/message-hold.js';
-import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { extend } from '../../../src/features/rollouts/firmware-service.js';
-import { RolloutChecker } from '../../../src/features/rollouts/sim/rollout-checker.js';
-import { UpdatingDevice } from '../../../src/features/rollouts/sim/updating-device.js';
+import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
+import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { takeRows } from '../../../src/host/operations/paging.js';

@@ -1,9 +1,9 @@
 import { textToBytes } from '../../../src/base/text.js';
 import type { DeviceProtocol } from '../../../src/features/devices/api/device.js';
-import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { RolloutChecker } from '../../../src/features/rollouts/sim/rollout-checker.js';
-import { type UpdateHabit, UpdatingDevice } from '../../../src/features/rollouts/sim/updating-device.js';
+import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
+import { type UpdateHabit, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.js';
-import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import type { SinkClaim, Sinks } from '../../../src/state/sinks/api.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { LogRun } from '../../../src/io/storage/sim/log-run.js';
+import { LogRun } from '../../../src/testing/scenarios/storage/log-run.js';
 import type { Log } from '../../../src/io/storage/log.js';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { SimFolder } from './sim-folder.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -7,7 +7,7 @@ import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
 import type { OpenFile } from '../../../src/io/storage/files.js';
 import type { Log } from '../../../src/io/storage/log.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { SimFolder } from './sim-folder.js';
 
 async function store(log: Log): Promise<number> {

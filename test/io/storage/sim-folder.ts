@@ -5,9 +5,9 @@ import type { Clock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
-import { SimDisk } from '../../../src/io/storage/sim/sim-disk.js';
-import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { SimDisk } from '../../../src/testing/sim-disk.js';
+import { SimFile } from '../../../src/testing/sim-file.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 /** A simulated disk with a copy of a real folder: opening it takes no real time and changes no real file. */

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { makeFolder, openRealFolder } from './real-folder.js';

@@ -5,8 +5,8 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
-import type { SimFile } from '../../../src/io/storage/sim/sim-file.js';
-import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import type { SimFile } from '../../../src/testing/sim-file.js';
+import { SimFiles } from '../../../src/testing/sim-files.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('a state log that is damaged while its node runs', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { TokenList } from '../../../src/node/logins/token-list.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { settleLoading } from '../../settle-loading.js';
 

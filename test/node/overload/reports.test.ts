@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { createTimedProtocol, SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { createTimedProtocol, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { BusyMachine } from './busy-machine.js';
 import { findLeader, names, watchLosses } from './survivors.js';

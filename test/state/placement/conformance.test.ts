@@ -7,7 +7,7 @@ import {
   Simulator,
   SinglePlacement,
 } from '../../../src/testing/index.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 
 const runner = { describe, it };
 

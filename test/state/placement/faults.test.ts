@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { textToBytes } from '../../../src/base/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];

@@ -4,7 +4,7 @@ import { every } from '../../../src/base/time/every.js';
 import { claimToText } from '../../../src/state/placement/claim-text.js';
 import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
 import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('the ledger of a strict role', () => {

@@ -9,7 +9,7 @@ import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
 import { findGivenUpSlots } from '../../../src/state/placement/api/given-up-slots.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const three = ['a', 'b', 'c'];

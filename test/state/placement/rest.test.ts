@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const three = ['a', 'b', 'c'];

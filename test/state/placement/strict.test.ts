@@ -4,7 +4,7 @@ import { Takeovers } from '../../../src/state/placement/machine/takeovers.js';
 import { claimToText, textToClaim } from '../../../src/state/placement/claim-text.js';
 import { SlotCalls } from '../../../src/state/placement/slot-calls.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];

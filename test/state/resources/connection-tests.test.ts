@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import { ask } from '../../../src/host/operations/ask-nodes.js';
 import type { ConnectionTest } from '../../../src/host/resource-kind.js';
 import { test } from '../../../src/state/resources/api/resource-changes.js';

@@ -3,7 +3,7 @@ import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { ResourceKind } from '../../../src/host/resource-kind.js';
 import type { NodeReport, ResourceCommit, Resources } from '../../../src/state/resources/api.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 /** Simulated nodes with one registry. Commands go to the node `a`. */

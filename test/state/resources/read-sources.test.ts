@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
 import { Simulator } from '../../../src/testing/simulator.js';

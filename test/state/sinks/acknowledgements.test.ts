@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { key, TenantSite } from '../../cluster/access/tenant-site.js';

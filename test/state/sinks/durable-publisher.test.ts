@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { KeepOptions } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { reportsScenario } from '../../../src/state/sinks/sim/reports-scenario.js';
+import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
-import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
-import type { SimFile } from '../../../src/io/storage/sim/sim-file.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
+import type { SimFile } from '../../../src/testing/sim-file.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

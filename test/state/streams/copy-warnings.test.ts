@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import { runSimHistory } from '../../../src/features/history/sim/sim-history.js';
+import { runSimHistory } from '../../../src/testing/scenarios/history/sim-history.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];

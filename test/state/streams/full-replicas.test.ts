@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError, mayHaveRun } from '../../../src/base/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { EventStream, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);

@@ -1,6 +1,6 @@
 import { sleep } from '../../../src/base/time/waiting.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { AppendReceipt, EventStream, StreamInfo, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
-import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
 

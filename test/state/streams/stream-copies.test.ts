@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../src/testing/sim-disk.js';
 
 const data = { data: 'data' };
 let cluster: SimCluster;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Pending } from '../../../src/base/pending.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
 

@@ -6,7 +6,7 @@ import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
 import { fromCredit, withOverflow } from '../../../../src/cluster/rpc/sources.js';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import type { CreditRequest } from '../../../../src/cluster/rpc/credit-source.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const echo = defineService('echo', {

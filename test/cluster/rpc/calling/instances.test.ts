@@ -6,7 +6,7 @@ import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import type { InstanceEvent } from '../../../../src/cluster/rpc/api.js';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const read = call<string, string>();

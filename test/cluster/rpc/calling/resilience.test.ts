@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { call, defineService, type ServiceContract, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const counterService = defineService('counter', {

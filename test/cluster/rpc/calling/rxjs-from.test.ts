@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { BehaviorSubject, from, of, switchMap } from 'rxjs';
 import { defineService, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 
 import { traceCalls } from '../../../../src/cluster/rpc/trace-calls.js';
 import { Simulator } from '../../../../src/testing/simulator.js';

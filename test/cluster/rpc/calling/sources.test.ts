@@ -5,7 +5,7 @@ import { channel, defineService, stream } from '../../../../src/cluster/rpc/cont
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
 import { fromCredit } from '../../../../src/cluster/rpc/sources.js';
 import { ClusterError } from '../../../../src/base/errors.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const files = defineService('files', {

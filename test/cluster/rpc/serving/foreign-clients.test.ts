@@ -7,7 +7,7 @@ import { must } from '../../../../src/base/assert.js';
 import { emptyBytes } from '../../../../src/base/bytes.js';
 import { bytesToText } from '../../../../src/base/text.js';
 import { type Links, streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const clock = defineService('clock', {

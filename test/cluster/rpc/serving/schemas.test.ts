@@ -5,7 +5,7 @@ import * as z from 'zod';
 import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
 import type { SchemaFault } from '../../../../src/cluster/rpc/serving/schema-check.js';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const zodOrder = z.object({ id: z.string(), readings: z.array(z.object({ celsius: z.number().max(30) })) });

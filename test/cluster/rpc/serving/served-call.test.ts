@@ -8,7 +8,7 @@ import { type AnswerPort, ServedCall } from '../../../../src/cluster/rpc/serving
 import type { CallOptions } from '../../../../src/cluster/rpc/service-types.js';
 import { TurnClock } from '../../../../src/cluster/rpc/turn-clock.js';
 import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
-import { MemoryRpc } from '../../../../src/cluster/rpc/sim/memory-rpc.js';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });

@@ -8,7 +8,7 @@ import {
   progressToBytes,
 } from '../../../../src/features/bridges/machine/progress.js';
 import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
-import { addsUp } from '../../../../src/features/bridges/sim/bridge-checker.js';
+import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
 
 const rules = {
   batchMessages: 4,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { LiveAccess } from '../../../../src/cluster/access/live-access.js';
 import { resolveAccess } from '../../../../src/cluster/access/options.js';
-import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { deviceRevocationsOf, loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { holderContract } from '../../../../src/features/devices/directory/holders.js';
 import type { NodeOptions } from '../../../../src/index.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../../src/base/clock.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { nodes } from '../cluster-fixture.js';
 

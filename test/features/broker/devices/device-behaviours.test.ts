@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../../src/base/text.js';
-import type { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
+import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { DeviceCommandOptions, Devices } from '../../../../src/features/devices/api.js';
 import type { DeviceClientHandlers } from '../../../../src/features/devices/api/device.js';
 import { collect, endOf, watchStates, watchTopics } from '../../devices/directory/fleet-fixture.js';

@@ -1,12 +1,12 @@
 import { readField } from '../../../../src/base/errors.js';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import { createBrokerDevices } from '../../../../src/features/broker/devices/broker-devices.js';
-import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 /** Simulated nodes whose brokers have a device gateway. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
+import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
 import { watchTopics } from '../../devices/directory/fleet-fixture.js';
 import { DeviceSite } from './device-site.js';

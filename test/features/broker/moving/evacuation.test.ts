@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
 import { drain } from '../../../../src/features/operations/drain.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';

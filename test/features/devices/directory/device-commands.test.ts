@@ -3,7 +3,7 @@ import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
 import { ClusterError, mayHaveRun, readField } from '../../../../src/base/errors.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
-import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 
 describe('commands from any node', () => {
   it('give the answer or the true reason', async () => {

@@ -4,8 +4,8 @@ import { nameToRef } from '../../../../src/features/devices/directory/device-nam
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
-import { findCommandFault, findWatchFaults } from '../../../../src/features/devices/sim/devices-checker.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { findCommandFault, findWatchFaults } from '../../../../src/testing/scenarios/devices/devices-checker.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { EdgePair } from '../../edge/edge-pair.js';
 import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.js';
 

@@ -5,7 +5,7 @@ import { productsOf } from '../../../../src/features/devices/api/node-products.j
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
 import type { DeviceFilter, Devices } from '../../../../src/features/devices/api.js';
 import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 interface FleetSetup {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../../src/testing/sim-disk.js';
 import { startFleet, watchStates } from './fleet-fixture.js';
 
 describe('the directory of devices on full disks', () => {

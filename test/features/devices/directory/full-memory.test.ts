@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
 import { KeptCommands } from '../../../../src/features/devices/directory/kept/kept-commands.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 describe('devices whose kept commands make their records large', () => {

@@ -7,7 +7,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { WantedRecords } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createOrder, isOlder, type ReportOrder } from '../../../../src/base/report-order.js';
-import { createTimedProtocol, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const hourMs = 3_600_000;

@@ -3,7 +3,7 @@ import type { DeviceProtocol } from '../../../../src/features/devices/api/device
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { runRuleText } from '../../rules/cluster-rules.js';

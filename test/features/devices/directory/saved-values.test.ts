@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { AttachedDevice } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 import { fillStore } from '../../../fill-store.js';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
-import { type SimDevice, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
-import { beginDiskOutage } from '../../../../src/io/storage/sim/disk-outages.js';
+import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
+import { beginDiskOutage } from '../../../../src/testing/scenarios/storage/disk-outages.js';
 import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../../src/base/text.js';
-import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { startFleet, watchTopics } from '../directory/fleet-fixture.js';
 
 const secret = 'q7Lw2Zr9Kd4Xv8Tn5Bc1';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { converge } from '../../../../bench/devices/converge.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { KnownWishes } from '../../../../src/features/devices/wanted/known-wishes.js';
 import { wantedLimits } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { type ClusterCopy, copyCluster } from '../../../../src/features/operations/copy-cluster.js';
-import { SimFiles } from '../../../../src/io/storage/sim/sim-files.js';
+import { SimFiles } from '../../../../src/testing/sim-files.js';
 import { placementOf } from '../../../../src/state/placement/feature.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 import { startFleet } from '../directory/fleet-fixture.js';

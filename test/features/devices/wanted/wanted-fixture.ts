@@ -5,7 +5,7 @@ import type { TransportMessage } from '../../../../src/features/devices/api/devi
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import type { ProductModel } from '../../../../src/features/devices/api/product.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { SimDevice, type SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimDevice, type SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 /** What a device does with a `write`. `forget`: it replies, and reports nothing. */

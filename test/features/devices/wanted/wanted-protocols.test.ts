@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { EdgePair } from '../../edge/edge-pair.js';
 import { startFleet } from '../directory/fleet-fixture.js';
 import { FakeClient } from '../fake-client.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { HistoryAggregate } from '../../../../src/features/history/api.js';
 import { DatabaseReader } from '../../../../src/features/history/databases/database-reader.js';
 import type { HistoryDatabase } from '../../../../src/features/history/databases/history-database.js';
-import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { collect } from '../store-contract.js';
 
 /** A database that claims to have 10,000 readings of this value for each device. */

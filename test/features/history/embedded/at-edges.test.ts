@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 

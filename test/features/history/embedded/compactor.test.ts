@@ -4,7 +4,7 @@ import type { HistoryEntry, HistoryPoint } from '../../../../src/features/histor
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { fanIn } from '../../../../src/features/history/embedded/machine/plan-job.js';
 import { listPeriods } from '../../../../src/features/history/machine/periods.js';
-import { smallSizes } from '../../../../src/features/history/sim/sim-history.js';
+import { smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { NaiveStore, entryToKey } from '../naive-store.js';
 import { collect } from '../store-contract.js';
 import { allAggregates, allKinds, allTimes, LoneHistory } from './lone-history.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { LoneHistory } from './lone-history.js';
 
 /** Space for three devices with short names. */

@@ -3,7 +3,7 @@ import {
   runSimHistory,
   runSimPartitions,
   smallSizes,
-} from '../../../../src/features/history/sim/sim-history.js';
+} from '../../../../src/testing/scenarios/history/sim-history.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { describeHistoryStore } from '../store-contract.js';

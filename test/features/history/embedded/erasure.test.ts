@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
-import type { SimDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
+import type { SimDisk } from '../../../../src/testing/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
-import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
+import { soundDisk } from '../../../../src/testing/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 

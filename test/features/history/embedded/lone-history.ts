@@ -4,7 +4,11 @@ import type { EmbeddedStore } from '../../../../src/features/history/embedded/em
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.js';
 import type { DeviceSummaries } from '../../../../src/features/history/history-store.js';
-import { neverCancelled, runSimHistory, SimHistoryCounts } from '../../../../src/features/history/sim/sim-history.js';
+import {
+  neverCancelled,
+  runSimHistory,
+  SimHistoryCounts,
+} from '../../../../src/testing/scenarios/history/sim-history.js';
 import { must } from '../../../../src/base/assert.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';

@@ -6,7 +6,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.js';
 import { HistoryAnswers } from '../../../../src/features/history/query/history-answers.js';
-import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { LoneHistory } from './lone-history.js';
 
 const device = 'pump/1';

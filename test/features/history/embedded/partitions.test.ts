@@ -7,7 +7,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { findDevicePartition } from '../../../../src/features/history/embedded/partitions.js';
 import { shareMetrics, createStoreMetrics } from '../../../../src/features/history/embedded/store-metrics.js';
 import type { HistoryOptions } from '../../../../src/features/history/options.js';
-import { SimHistoryCounts } from '../../../../src/features/history/sim/sim-history.js';
+import { SimHistoryCounts } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';

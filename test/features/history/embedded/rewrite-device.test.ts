@@ -3,7 +3,7 @@ import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { move } from '../../../../src/features/history/query/corrections.js';
-import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { askStore } from '../ask-store.js';
 import { NaiveStore } from '../naive-store.js';
 import { collect } from '../store-contract.js';

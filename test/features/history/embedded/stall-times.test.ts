@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { ClusterError } from '../../../../src/base/errors.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { type SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
-import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { soundDisk } from '../../../../src/testing/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { Plant } from '../../../state/resources/plant.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { settleLoading } from '../../../settle-loading.js';
 import { Plant } from '../../../state/resources/plant.js';
 

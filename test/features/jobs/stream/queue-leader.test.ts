@@ -5,7 +5,7 @@ import type { JobHandler, JobOptions, JobRun, Jobs } from '../../../../src/featu
 import { jobs as jobsFeature } from '../../../../src/features/jobs/feature.js';
 import { jobsContract } from '../../../../src/features/jobs/wires.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { lagsOf } from '../../../../src/host/lags.js';

@@ -3,7 +3,7 @@ import { findTopicDevice } from '../../../../src/features/rules/facts/fact-names
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../../src/features/rules/rule-fault.js';
 import type { TrialDevice, TrialEvent } from '../../../../src/features/rules/rule-view.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { readTrialDevices } from '../../../../src/features/rules/trial/trial-devices.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../../docs/snippets.js';

@@ -7,7 +7,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
 import { devices as devicesFeature } from '../../../../src/features/devices/feature.js';
 import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';

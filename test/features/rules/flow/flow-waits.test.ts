@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('a rule may wait', () => {

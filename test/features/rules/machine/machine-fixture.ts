@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
 import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 /** The machine of a rule, and the list that gets its outputs. */

@@ -7,7 +7,7 @@ import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-al
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.js';
 import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 
 const rule = `name: r

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.js';
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
 import { createLocalRole, type RuleRole } from '../../../../src/features/rules/state/rule-role.js';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { createTimedProtocol, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { adaptState, shiftState } from '../../../../src/features/rules/machine/move-state.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { ByteWriter } from '../../../../src/base/bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';

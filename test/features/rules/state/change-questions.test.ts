@@ -4,7 +4,7 @@ import { readField } from '../../../../src/base/errors.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 

@@ -4,7 +4,7 @@ import { must } from '../../../../src/base/assert.js';
 import { after as later } from '../../../../src/base/clock.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { head, LocalRule } from './local-rule.js';
 

@@ -8,7 +8,7 @@ import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { mergeAlarms } from '../../../../src/features/rules/machine/merge-state.js';
 import { shiftState } from '../../../../src/features/rules/machine/move-state.js';
 import { ruleFields } from '../../../../src/features/rules/options.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { builtInSteps } from '../../../../src/features/rules/steps/built-in-steps.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createTimedProtocol, type SimDevice, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { createTimedProtocol, type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 
 const hourMs = 3_600_000;
 

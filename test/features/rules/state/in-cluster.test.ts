@@ -5,7 +5,7 @@ import { peersContract } from '../../../../src/features/rules/cluster/peers-cont
 import { concernsOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { head } from './local-rule.js';
 

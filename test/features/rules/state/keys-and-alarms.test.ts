@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from './local-rule.js';
 

@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
 import { Concerns, concernsOf } from '../../../../src/host/concerns.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';

@@ -8,7 +8,7 @@ import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.js'
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
 import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
 import type { BusApi } from '../../../../src/cluster/bus/api.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 /** The beginning of most rules in these tests. */

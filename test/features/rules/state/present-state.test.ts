@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
-import { createTimedProtocol, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { after } from '../../../../src/base/clock.js';
-import { rulesScenario } from '../../../../src/features/rules/sim/rules-scenario.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { rulesScenario } from '../../../../src/testing/scenarios/rules/rules-scenario.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 
 const text = 'name: r\nfrom: /in/{device}\neach: device\nwhere: previous == null || value != previous\nto: /out';
 

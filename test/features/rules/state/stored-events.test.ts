@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/logger.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.js';
 import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.js';
-import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { LocalRule, withTable } from './local-rule.js';

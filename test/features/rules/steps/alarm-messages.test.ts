@@ -11,7 +11,7 @@ import { heapToCapacity } from '../../../../src/features/rules/state/state-capac
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { toEvent } from '../machine/machine-fixture.js';
-import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { head } from '../state/local-rule.js';
 import { outputsOf } from '../trial-fixture.js';
 

@@ -5,7 +5,7 @@ import { toWallMs } from '../../../../src/base/clock.js';
 import { parsePattern } from '../../../../src/base/topic.js';
 import { PastEvents } from '../../../../src/features/rules/trial/past-events.js';
 import { ask } from '../../../../src/host/operations/ask-nodes.js';
-import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import type { PastRequest, PastResult, PastRun } from '../../../../src/features/rules/trial/past-answers.js';
 import { fillWire, tryPastWire } from '../../../../src/features/rules/trial/past-wires.js';

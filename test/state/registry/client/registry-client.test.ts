@@ -3,7 +3,7 @@ import { sleep } from '../../../../src/base/time/waiting.js';
 import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.js';
 import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
 import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';
-import { testClientOptions } from '../../../../src/state/registry/sim/test-client.js';
+import { testClientOptions } from '../../../../src/testing/registry-test-client.js';
 
 describe('registry/client/registry-client', () => {
   let simulator: Simulator;

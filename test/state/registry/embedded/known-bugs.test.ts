@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { TokenFence } from '../../../../src/index.js';
-import { SimFile } from '../../../../src/io/storage/sim/sim-file.js';
-import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';
+import { SimFile } from '../../../../src/testing/sim-file.js';
+import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.js';
 
 async function startLab(voters: number, seed = 1, snapshotBytes?: number) {
   const lab = new RegistryLab(seed, voters, snapshotBytes);

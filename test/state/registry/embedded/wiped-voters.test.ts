@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { findOpening } from '../../../../src/host/readiness.js';
 import type { Connections } from '../../../../src/io/transport/connections.js';
-import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';
+import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.js';
 import { SimCluster } from '../../../../src/testing/index.js';
 import { createGuest, startVoters } from './voter-cluster.js';
 

@@ -1,6 +1,6 @@
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
 import type { MqttBrokerOptions } from '../../../../../src/features/broker/options.js';
-import { type SimClientOptions, SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { type SimClientOptions, SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { DeviceEntry } from '../../../../../src/features/devices/api.js';
 import type { Site } from './site.js';
 

@@ -3,7 +3,7 @@ import { generate, parse } from 'coap-packet';
 import { must } from '../../../../../src/base/assert.js';
 import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.js';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
 import { Site } from './site.js';
 

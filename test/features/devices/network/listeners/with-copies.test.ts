@@ -3,7 +3,7 @@ import { generate, parse } from 'coap-packet';
 import { readField } from '../../../../../src/base/errors.js';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
-import { SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { loadDevices } from '../../../../../src/features/devices/api/directory.js';
 import { Site } from './site.js';
 

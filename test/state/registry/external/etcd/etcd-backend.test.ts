@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { after, toMonotonicMs } from '../../../../../src/base/clock.js';
 import { EtcdBackend } from '../../../../../src/state/registry/external/etcd/etcd-backend.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
-import { testClientOptions } from '../../../../../src/state/registry/sim/test-client.js';
+import { testClientOptions } from '../../../../../src/testing/registry-test-client.js';
 
 describe('a commit to etcd', () => {
   const cases = [

@@ -7,7 +7,7 @@ import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/reg
 import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.js';
 import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.js';
 import type { RaftMessage } from '../../../../../src/state/registry/machine/raft/raft-message.js';
-import { RaftLab } from '../../../../../src/state/registry/sim/raft-lab.js';
+import { RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.js';
 
 const votersOf = (...ids: string[]) => ids.map((id) => ({ id, address: id }));
 const three = votersOf('a', 'b', 'c');

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LabVoter, RaftLab } from '../../../../../src/state/registry/sim/raft-lab.js';
+import { type LabVoter, RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.js';
 
 describe('protocol/raft', () => {
   it('elects one leader, which commits at a majority and tells the others', () => {

@@ -1,0 +1,106 @@
+import type { Observable } from 'rxjs';
+import type { Clock } from '../../base/clock.js';
+import { ClusterError } from '../../base/errors.js';
+import { sleep } from '../../base/time/waiting.js';
+import { RegistryClient } from '../../state/registry/client/registry-client.js';
+import { repeat } from '../../state/registry/client/waiting.js';
+import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.js';
+import { testClientOptions } from '../registry-test-client.js';
+
+/** One thing that happens to a server, such as a stop, a kill or a cut. */
+export interface RegistryFault {
+  begin(): Promise<unknown> | void;
+  /** Brings the server back. */
+  end(): Promise<unknown> | void;
+}
+
+/** An empty registry for one test. */
+export interface RegistryFixture {
+  readonly provider: RegistryProvider;
+  /** A short session time that the store grants, such as 2000. */
+  readonly sessionMs: number;
+  /** They happen under load, one after the other, each for `sessionMs`. */
+  readonly faults: readonly RegistryFault[];
+  /** Simulated time. @defaultValue real time */
+  readonly simulator?: Clock & { settle<T>(promise: Promise<T>, maxMs: number): Promise<T> };
+  close(): Promise<void> | void;
+}
+
+const patienceMs = 60_000;
+
+/** The clients of one test. */
+export class RegistryTest {
+  readonly fixture: RegistryFixture;
+  readonly clock: Clock;
+  /** The calls for the sessions of these clients fail, as if their processes were partitioned. */
+  readonly silent: Set<string> = new Set();
+  readonly #clients: RegistryClient[] = [];
+  readonly #closed = new AbortController();
+
+  constructor(fixture: RegistryFixture, clock: Clock) {
+    this.fixture = fixture;
+    this.clock = clock;
+  }
+
+  /** By default the session is long, so that a busy machine does not lose it. */
+  async connect(name: string, sessionMs = 30_000): Promise<RegistryClient> {
+    const options = testClientOptions(name, this.clock, sessionMs);
+    const client = new RegistryClient(this.#silenceable(name, await this.fixture.provider.connect(options)), options);
+    this.#clients.push(client);
+    await this.until(() => client.state !== 'connecting');
+    return client;
+  }
+
+  async until(condition: () => boolean | Promise<boolean>): Promise<void> {
+    const end = this.clock.now() + patienceMs;
+    while (!(await condition())) {
+      if (this.clock.now() > end) throw new Error(`not within ${patienceMs} ms: ${String(condition)}`);
+      await sleep(this.clock, 10);
+    }
+  }
+
+  /** Repeats a call during an outage. */
+  repeat<T>(call: () => Promise<T>): Promise<T> {
+    return repeat(this.clock, this.#closed.signal, call);
+  }
+
+  /** A list that grows with the items. */
+  collect<T>(items: Observable<T>): readonly T[] {
+    const seen: T[] = [];
+    items.subscribe((item) => void seen.push(item));
+    return seen;
+  }
+
+  /** Runs a test with the client `a`, and closes everything. */
+  async run(body: (test: RegistryTest, a: RegistryClient) => Promise<void>): Promise<void> {
+    try {
+      await body(this, await this.connect('a'));
+    } finally {
+      await this.#close();
+    }
+  }
+
+  async #close(): Promise<void> {
+    this.#closed.abort();
+    try {
+      await Promise.all(this.#clients.map((client) => client.close()));
+    } finally {
+      await this.fixture.close();
+    }
+  }
+
+  #silenceable(name: string, backend: RegistryBackend): RegistryBackend {
+    const call = <T>(run: () => Promise<T>): Promise<T> =>
+      this.silent.has(name) ? Promise.reject(new ClusterError('unavailable', 'cut off by the test')) : run();
+    return {
+      get: (...input) => backend.get(...input),
+      list: (...input) => backend.list(...input),
+      commit: (...input) => backend.commit(...input),
+      follow: (...input) => backend.follow(...input),
+      openSession: (sessionMs) => call(() => backend.openSession(sessionMs)),
+      renewSession: (id) => call(() => backend.renewSession(id)),
+      closeSession: (id) => call(() => backend.closeSession(id)),
+      close: () => backend.close(),
+    };
+  }
+}

@@ -1,0 +1,22 @@
+import type { Clock } from '../base/clock.js';
+import { silentLogger } from '../base/logger.js';
+import type { RegistryClientOptions } from '../state/registry/client/registry-client.js';
+import type { ProcessFacts } from '../base/process-facts.js';
+
+/** Facts of a process that does not exist. */
+export function simulatedFacts(hostName: string): ProcessFacts {
+  return { hostName, addresses: [], mac: '', pid: 1, platform: 'simulated', nodeVersion: '', startedAtMs: 0 };
+}
+
+/** Options for a client without a node. */
+export function testClientOptions(nodeName: string, clock: Clock, sessionMs: number): RegistryClientOptions {
+  return {
+    nodeName,
+    clock,
+    logger: silentLogger,
+    timeoutMs: 5000,
+    sessionMs,
+    heartbeatMs: sessionMs / 5,
+    describe: () => ({ ...simulatedFacts(nodeName), node: nodeName, host: nodeName, port: 7700 }),
+  };
+}

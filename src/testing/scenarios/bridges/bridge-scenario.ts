@@ -1,0 +1,173 @@
+import { ClusterError } from '../../../base/errors.js';
+import type { BridgeInfo } from '../../../features/bridges/api.js';
+import { MemoryRegistry } from '../../memory-registry.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
+import { addsUp, findArrivalFaults } from './bridge-checker.js';
+import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
+import { ChaosRun } from '../../chaos-run.js';
+import { pickRandom } from '../../../base/random.js';
+
+/** A bridge to three MQTT servers. Seeds take turns: one node with power failures, three nodes of which one is lost, and partitions in both modes. */
+export const bridgeScenario: SimScenario = {
+  name: 'bridge',
+  summary:
+    'a bridge while its servers and nodes fail: nothing lost, stable ids, order for each key, counters that add up',
+  run: (seed) => new BridgeRun(seed).run(),
+};
+
+const kinds = ['alone', 'copies', 'both', 'one'] as const;
+
+class BridgeRun {
+  readonly #kind: (typeof kinds)[number];
+  readonly #names: readonly string[];
+  readonly #run: ChaosRun;
+  readonly #registry: MemoryRegistry;
+  readonly #arrivals: Arrival[] = [];
+  readonly #targets: readonly SimTarget[];
+  readonly #promised = new Set<number>();
+  #published = 0;
+  #sums = 0;
+
+  constructor(seed: number) {
+    this.#kind = kinds[seed % kinds.length] ?? 'alone';
+    this.#names = this.#kind === 'alone' ? ['a'] : ['a', 'b', 'c'];
+    this.#run = new ChaosRun(seed, this.#names, ['nodeFaults']);
+    this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
+    this.#targets = ['t0', 't1', 't2'].map((name) => new SimTarget(this.#run.cluster, name, this.#arrivals));
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster } = this.#run;
+    try {
+      for (const target of this.#targets) await cluster.settle(target.listen());
+      await this.#repair();
+      for (let step = 0; step < 2; step += 1) await this.#disturb();
+      for (const target of this.#targets) target.set();
+      await this.#until(() => this.#judge());
+      await this.#run.stopAll();
+    } catch (error) {
+      this.#run.faults.push(`${this.#kind}: ${String(error)}`);
+    }
+    const arrivals = this.#arrivals;
+    const repeated = arrivals.length - new Set(arrivals.map(({ id }) => id)).size;
+    return this.#run.outcome({
+      published: this.#published,
+      sums: this.#sums,
+      promised: this.#promised.size,
+      repeated,
+      atBackups: arrivals.filter(({ target }) => target !== 't0').length,
+    });
+  }
+
+  /** Ends when the queue can survive the next failure. */
+  async #repair(): Promise<void> {
+    const { cluster, missing } = this.#run;
+    const isStrict = this.#kind === 'one';
+    const fields = {
+      server: this.#targets.map(({ name }) => `tcp://${name}`),
+      connect_timeout: '1s',
+      backoff_max: '2s',
+      probe: { every: '1s', successes: 2, over: '1s' },
+      batch: { messages: 3 },
+      queue: { copies: this.#kind === 'alone' ? 1 : 2 },
+      when_split: isStrict ? 'one' : 'both',
+      forwards: ['/plant/**'],
+    };
+    cluster.network.faults.heal();
+    for (const name of missing) {
+      await cluster.settle(cluster.start(name, { data: 'data', ...(isStrict ? { registry: this.#registry } : {}) }));
+    }
+    await cluster.settle(Promise.all(missing.map((name) => cluster.node(name).bridges.start('up', fields))));
+    await this.#until(async () => {
+      const queues = await Promise.all(
+        this.#names.map(async (name) => (await cluster.node(name).streams.open('bridge.up')).info()),
+      );
+      const isSafe = queues.every(
+        ({ home: leader, copy }) => leader === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
+      );
+      return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no leader with a follower'];
+    });
+  }
+
+  async #disturb(): Promise<void> {
+    const { cluster, random } = this.#run;
+    const leader = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
+    for (const target of this.#targets) {
+      await this.#load();
+      target.set(targetFaults[random.below(target.name === 't0' ? 6 : 10)]);
+      await cluster.pass(random.below(1500));
+    }
+    await this.#load();
+    await this.#hit(pickRandom(random, [leader, leader, ...this.#names]));
+    for (let round = 0; round < 2; round += 1) {
+      await cluster.pass(random.below(this.#kind === 'both' || this.#kind === 'one' ? 12_000 : 2000));
+      await this.#load();
+    }
+    await this.#repair();
+  }
+
+  async #hit(name: string): Promise<void> {
+    const { cluster } = this.#run;
+    const fault = this.#run.random.below(4);
+    this.#run.count('nodeFaults');
+    if (fault === 0) await cluster.settle(cluster.stop(name));
+    else if (this.#kind === 'alone') cluster.failPower(name);
+    else if (this.#kind !== 'copies') {
+      cluster.network.faults.partition(
+        [name],
+        this.#names.filter((other) => other !== name),
+      );
+    } else {
+      cluster.kill(name, fault === 1 ? 'silent' : 'reset');
+      if (fault === 2) cluster.disk(name).erase();
+    }
+  }
+
+  /** Returns while the last messages are on their way. */
+  async #load(): Promise<void> {
+    const { cluster } = this.#run;
+    for (const name of cluster.running) {
+      for (let count = 0; count < 6 / this.#names.length; count += 1) void this.#publish(name);
+    }
+    await cluster.pass(this.#run.random.below(150) / 10);
+    for (const name of cluster.running.slice(0, 1)) void this.#info(name);
+  }
+
+  async #publish(name: string): Promise<void> {
+    const { bus, epoch } = this.#run.cluster.node(name);
+    const value = (this.#published += 1);
+    const { missing, dropped } = await bus.publishConfirmed(`/plant/${name}/${epoch}`, value, {
+      level: 'handled',
+      timeoutMs: 120_000,
+    });
+    if (missing.length + dropped === 0) this.#promised.add(value);
+  }
+
+  async #info(name: string): Promise<BridgeInfo> {
+    const info = await this.#run.cluster.node(name).bridges.info('up');
+    this.#sums += info.parts.length;
+    if (!info.parts.every(({ counters }) => addsUp(counters))) {
+      this.#run.faults.push(`wrong sum: ${JSON.stringify(info.counters)}`);
+    }
+    return info;
+  }
+
+  async #judge(): Promise<readonly string[]> {
+    const { state, counters, intake } = await this.#info('a');
+    if (state !== 'connected' || counters.delivered < counters.taken || intake.arriving > 0) {
+      return [`${state}: ${JSON.stringify(counters)}`];
+    }
+    // Two halves that both send have no common order.
+    return findArrivalFaults(this.#arrivals, this.#promised, this.#kind !== 'both');
+  }
+
+  async #until(look: () => Promise<readonly string[]>): Promise<void> {
+    const { cluster } = this.#run;
+    for (let seconds = 0; ; seconds += 1) {
+      await cluster.pass(1000);
+      const faults = await cluster.settle(look().catch((error: unknown) => [String(error)]));
+      if (faults.length === 0) return;
+      if (seconds > 120) throw new ClusterError('deadline-exceeded', faults.join('; '));
+    }
+  }
+}

@@ -1,0 +1,131 @@
+import {
+  generate,
+  type IConnectPacket,
+  type IPublishPacket,
+  type ISubscribePacket,
+  type Packet,
+  parser,
+} from 'mqtt-packet';
+import type { Connection } from '../../../io/transport/connections.js';
+import type { SimCluster } from '../../sim-cluster.js';
+
+/** The ways in which a server can be down. `stopped` is SIGSTOP: connections open, and nothing answers. */
+export const targetFaults = ['killed', 'stopped', 'unreachable', 'refuses', 'closes'] as const;
+
+/** A message that a target has accepted. */
+export interface Arrival {
+  readonly target: string;
+  readonly atMs: number;
+  /** The host of the client. */
+  readonly from: string;
+  readonly id: string | undefined;
+  readonly text: string;
+  readonly packet: IPublishPacket;
+}
+
+/** An MQTT server on a simulated machine. It shares no packet code with the bridge. */
+export class SimTarget {
+  readonly name: string;
+  readonly logins: IConnectPacket[] = [];
+  /** The filters of all subscriptions so far. */
+  readonly filters: string[] = [];
+  /** The topics of the retained messages that each subscription gets. */
+  retained: readonly string[] = [];
+  /** The reason code for a message, or `close`. */
+  judge: (packet: IPublishPacket) => number | 'close' = () => 0;
+  readonly #cluster: SimCluster;
+  readonly #arrivals: Arrival[];
+  readonly #connections = new Set<Connection>();
+  #fault: (typeof targetFaults)[number] | undefined;
+
+  constructor(cluster: SimCluster, name: string, arrivals: Arrival[]) {
+    this.name = name;
+    this.#cluster = cluster;
+    this.#arrivals = arrivals;
+  }
+
+  async listen(): Promise<void> {
+    await this.#cluster.network
+      .machine(this.name)
+      .connections.listen({ host: this.name, port: 1883 }, (connection) => this.#accept(connection));
+  }
+
+  /** Without a fault, the server is back. */
+  set(fault?: (typeof targetFaults)[number]): void {
+    if (fault === this.#fault) return;
+    this.#fault = fault;
+    const fate = fault === 'unreachable' ? 'silence' : 'open';
+    this.#cluster.network.faults.setDialFate(this.name, fault === 'killed' ? 'refuse' : fate);
+    if (!this.#isSilent) for (const connection of this.#connections) connection.destroy();
+  }
+
+  get #isSilent(): boolean {
+    return this.#fault === 'stopped' || this.#fault === 'unreachable';
+  }
+
+  #accept(connection: Connection): void {
+    const reader = parser();
+    let protocolVersion = 4;
+    let isOpen = true;
+    const answer = (packet: Packet): void => connection.write(generate(packet, { protocolVersion }));
+    reader.on('packet', (packet) => {
+      if (!isOpen) return;
+      if (packet.cmd === 'connect') protocolVersion = packet.protocolVersion ?? 4;
+      isOpen = this.#take(packet, connection.remote, answer);
+      if (!isOpen) connection.destroy();
+    });
+    this.#connections.add(connection);
+    connection.listen({
+      onBytes: (bytes) => {
+        if (!this.#isSilent) reader.parse(new Uint8Array(bytes) as Parameters<typeof reader.parse>[0]);
+      },
+      onDrain: () => undefined,
+      onClosed: () => void this.#connections.delete(connection),
+    });
+  }
+
+  /** Returns false to close the connection. */
+  #take(packet: Packet, remote: string, answer: (packet: Packet) => void): boolean {
+    if (packet.cmd === 'connect') {
+      this.logins.push(packet);
+      const [returnCode, reasonCode] = this.#fault === 'refuses' ? [5, 0x87] : [0, 0];
+      answer({
+        cmd: 'connack',
+        sessionPresent: false,
+        returnCode,
+        reasonCode,
+        properties: { maximumPacketSize: 10_000 },
+      });
+      return true;
+    }
+    if (this.#fault !== undefined) return false;
+    if (packet.cmd === 'pingreq') answer({ cmd: 'pingresp' });
+    if (packet.cmd === 'subscribe') this.#subscribe(packet, answer);
+    if (packet.cmd !== 'publish') return packet.cmd !== 'disconnect';
+    const reasonCode = this.judge(packet);
+    if (reasonCode === 'close') return false;
+    if (reasonCode === 0) this.#keep(packet, remote);
+    if (packet.qos > 0) answer({ cmd: 'puback', messageId: packet.messageId ?? 0, reasonCode });
+    return true;
+  }
+
+  #subscribe({ messageId = 0, subscriptions }: ISubscribePacket, answer: (packet: Packet) => void): void {
+    this.filters.push(...subscriptions.map(({ topic }) => topic));
+    answer({ cmd: 'suback', messageId, granted: subscriptions.map(({ qos }) => qos) });
+    for (const [at, topic] of this.retained.entries()) {
+      answer({ cmd: 'publish', topic, payload: '1', qos: 1, retain: true, dup: false, messageId: at + 1 });
+    }
+  }
+
+  #keep(packet: IPublishPacket, remote: string): void {
+    const id = packet.properties?.userProperties?.['scalebus-id']?.toString();
+    this.#arrivals.push({
+      target: this.name,
+      atMs: this.#cluster.simulator.now(),
+      from: remote.replace(/:\d+$/, ''),
+      id,
+      text: packet.payload.toString(),
+      packet,
+    });
+  }
+}

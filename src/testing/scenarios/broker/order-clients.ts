@@ -1,0 +1,106 @@
+import { findRandom, type Random } from '../../../base/random.js';
+import type { SimCluster } from '../../sim-cluster.js';
+import { findWillFaults } from './sessions-checker.js';
+import { SimMqttClient } from './sim-mqtt-client.js';
+
+/** Clients that notice if a will overtakes the next connection of its device, or if a new subscriber misses a retained change. */
+export class OrderClients {
+  /** A device whose state is a retained topic, and a subscriber of it. */
+  readonly clients: readonly [device: SimMqttClient, watcher: SimMqttClient];
+  readonly #cluster: SimCluster;
+  readonly #random: Random;
+  readonly #seed: number;
+  readonly #admitted = new Set<number>();
+  /** The CONNECT packets of the device so far. */
+  #count = 0;
+
+  constructor(cluster: SimCluster, seed: number) {
+    this.#cluster = cluster;
+    this.#random = cluster.simulator.random.fork('order');
+    this.#seed = seed;
+    const topic = `order/${seed}/state`;
+    const qos = this.#random.below(2) === 0 ? 0 : 1;
+    const device = new SimMqttClient(cluster, {
+      clientId: `plug-${seed}`,
+      clean: true,
+      createWill: () => ({ topic, payload: `offline ${(this.#count += 1)}`, qos, retain: true }),
+      onAdmitted: (client) => {
+        this.#admitted.add(this.#count);
+        client.publish(topic, `online ${this.#count}`, qos, { retain: true });
+      },
+    });
+    this.clients = [device, new SimMqttClient(cluster, { clientId: `watcher-${seed}`, clean: true, filters: [topic] })];
+  }
+
+  /** Connects the clients that are away. */
+  async connect(): Promise<void> {
+    for (let step = 0; step < 600 && this.clients.some(({ state }) => state !== 'connected'); step += 1) {
+      for (const client of this.clients) if (client.state === 'away') client.connect(this.#anyNode());
+      await this.#cluster.pass(100);
+    }
+  }
+
+  /** Sometimes moves one of the clients. */
+  act(): void {
+    const client = this.clients[this.#random.below(12)];
+    if (client === undefined || client.state === 'connecting') return;
+    if (this.#random.below(2) === 0) client.drop();
+    client.connect(this.#anyNode());
+  }
+
+  /** Looks at all that the subscriber has got. A node that is silent for long may get the messages of two others in any order, so call it only without one. */
+  findWillFaults(): string[] {
+    const live = this.clients[1].messages.filter(({ retain }) => !retain);
+    return findWillFaults(
+      live.map(({ payload }) => payload.toString()),
+      this.#admitted,
+    );
+  }
+
+  /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. */
+  async findFaults(): Promise<string[]> {
+    await this.connect();
+    const [device, watcher] = this.clients;
+    const topic = `order/${this.#seed}/door`;
+    const newcomers = [true, false, true, false].map(
+      (clean, at) =>
+        new SimMqttClient(this.#cluster, {
+          clientId: `new-${at}`,
+          clean,
+          filters: at < 2 ? ['order/#'] : [topic, `order/${this.#seed}/state`],
+        }),
+    );
+    // A slow link lets a subscriber overtake the changes on their way to their slot.
+    const slowNode =
+      findRandom(
+        this.#random,
+        this.#cluster.running.filter((node) => node !== device.node),
+      ) ?? '';
+    this.#cluster.network.faults.setEdge(slowNode, device.node, { delayMinMs: 20, delayMaxMs: 20 });
+    for (const client of newcomers) client.connect(this.#anyNode());
+    const last = 2 + this.#random.below(8);
+    for (let value = 0; value <= last; value += 1) {
+      device.publish(topic, String(value), 1, { retain: true });
+      await this.#cluster.pass(1);
+    }
+    const find = (): string[] => [
+      ...[watcher, ...newcomers].flatMap((client) =>
+        findOldValue(client, `order/${this.#seed}/state`, `online ${this.#count}`),
+      ),
+      ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
+    ];
+    await this.#cluster.pass(400);
+    // What is only slow gets more time.
+    if (find().length > 0) await this.#cluster.pass(20_000);
+    return find();
+  }
+
+  #anyNode(): string {
+    return findRandom(this.#random, this.#cluster.running) ?? '';
+  }
+}
+
+function findOldValue({ clientId, messages }: SimMqttClient, topic: string, expected: string): string[] {
+  const got = messages.findLast((message) => message.topic === topic)?.payload.toString();
+  return got === expected ? [] : [`${clientId} ends with ${got ?? 'nothing'} on ${topic}, and not with ${expected}`];
+}

@@ -1,0 +1,310 @@
+import { after } from '../../../base/clock.js';
+import { isBytes } from '../../../base/data.js';
+import { findRandom, type Random } from '../../../base/random.js';
+import { bytesToText } from '../../../base/text.js';
+import { type SimCluster, withCopies } from '../../sim-cluster.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { mergedMs } from '../../../features/broker/machine/slot/slot-gaps.js';
+import { OrderClients } from './order-clients.js';
+import { findClientFaults, findDeliveryFaults, findRetainedFaults, type SentMessage } from './sessions-checker.js';
+import { SimBrokers } from './sim-brokers.js';
+import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
+
+/** MQTT clients that roam between three brokers while these fail. One run in four has replication, and then no failure is an excuse. */
+export const sessionsScenario: SimScenario = {
+  name: 'sessions',
+  summary:
+    'MQTT clients roam while brokers are killed, restarted and partitioned: nothing acknowledged is lost, QoS 2 arrives once, wills and retained values keep their order',
+  run: (seed) => new SessionsRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const failures = [
+  'kill',
+  'stop',
+  'two-kills',
+  'kill',
+  'power',
+  'silent-kill',
+  'pause',
+  'partition',
+  'staggered',
+] as const;
+const topics = ['data/plain', 'data/retained', 'work/item', '$p2p/direct/note'] as const;
+
+interface Published extends Omit<SentMessage, 'isPromised'> {
+  readonly topic: string;
+  readonly by: SimMqttClient;
+}
+
+class SessionsRun {
+  readonly #failure: (typeof failures)[number];
+  readonly #hasCopies: boolean;
+  readonly #brokers: SimBrokers;
+  readonly #cluster: SimCluster;
+  readonly #random: Random;
+  readonly #publishers: readonly SimMqttClient[];
+  readonly #readers: readonly SimMqttClient[];
+  readonly #workers: readonly SimMqttClient[];
+  readonly #direct: SimMqttClient;
+  readonly #willReader: SimMqttClient;
+  /** All of the above: they have persistent sessions. */
+  readonly #roamers: readonly SimMqttClient[];
+  /** Two clients with one id. */
+  readonly #twins: readonly SimMqttClient[];
+  /** One client with a will on each node. They never connect again. */
+  readonly #devices: readonly SimMqttClient[];
+  readonly #order: OrderClients;
+  readonly #published: Published[] = [];
+  /** Messages that were not acknowledged before a partition, and were published before its end. */
+  readonly #uncertain = new Set<Published>();
+  #moves = 0;
+
+  constructor(seed: number) {
+    this.#failure = failures[seed % failures.length] ?? 'kill';
+    const hasData = this.#failure === 'power' || this.#failure === 'staggered' || seed % 5 === 0;
+    this.#hasCopies = seed % 4 === 2;
+    const plain = hasData ? { data: '/data' } : {};
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#hasCopies ? withCopies(names) : plain);
+    this.#cluster = this.#brokers.cluster;
+    this.#random = this.#cluster.simulator.random.fork('sessions');
+    this.#order = new OrderClients(this.#cluster, seed);
+    // Other ids fall into other slots.
+    const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
+      new SimMqttClient(this.#cluster, {
+        clientId: `${name}-${seed}`,
+        properties: { receiveMaximum: 1 + this.#random.below(6) },
+        ...options,
+      });
+    this.#publishers = [create('p1'), create('p2')];
+    this.#readers = [create('r1', { filters: ['data/#'] }), create('r2', { filters: ['data/+', '+/plain'] })];
+    this.#workers = ['w1', 'w2'].map((name) => create(name, { filters: ['$share/g/work/#'] }));
+    this.#direct = create('direct', { clientId: 'direct' });
+    this.#willReader = create('wills', { filters: ['will'] });
+    this.#roamers = [...this.#publishers, ...this.#readers, ...this.#workers, this.#direct, this.#willReader];
+    this.#twins = [create('twin', { clean: true }), create('twin', { clean: seed % 3 > 0 })];
+    this.#devices = names.map((name) =>
+      create(`on-${name}`, { clean: true, will: { topic: 'will', payload: name, qos: 2, retain: false } }),
+    );
+  }
+
+  async run(): Promise<SimOutcome> {
+    const cluster = this.#cluster;
+    await this.#brokers.startAll();
+    if (this.#hasCopies) await this.#defineStream();
+    for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
+    await this.#order.connect();
+    await this.#finish();
+    await this.#fail();
+    await this.#brokers.calm();
+    this.#planLoad(6, 20);
+    await cluster.pass(1200);
+    await this.#finish();
+    const late = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
+    late.connect(this.#anyNode());
+    await cluster.pass(400);
+    // What is only slow gets more time.
+    if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
+    const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
+    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillFaults());
+    if (this.#hasCopies) faults.push(...(await cluster.settle(this.#findStreamFaults())));
+    const counts = {
+      [this.#failure]: 1,
+      'with copies': Number(this.#hasCopies),
+      published: this.#published.length,
+      received: this.#roamers.reduce((sum, { messages }) => sum + messages.length, 0),
+      wills: this.#willReader.messages.length,
+      moves: this.#moves,
+    };
+    return toOutcome(cluster.simulator, faults, counts);
+  }
+
+  async #defineStream(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const name of names) {
+      await cluster.settle(cluster.node(name).streams.define('data', { topics: ['/mqtt/data/**'] }));
+    }
+    await cluster.pass(1000);
+  }
+
+  /** A stream that was away for long may get messages in another order. */
+  async #findStreamFaults(): Promise<string[]> {
+    const stream = await this.#cluster.node(this.#anyNode()).streams.open('data');
+    const got: string[] = [];
+    for await (const { value } of stream.read({ untilNow: true })) got.push(isBytes(value) ? bytesToText(value) : '');
+    const sent = this.#published
+      .filter(({ topic }) => topic.startsWith('data/'))
+      .map(({ payload, qos, line, by }) => ({ payload, qos, line, isPromised: by.acknowledged.has(payload) }));
+    return findDeliveryFaults('the stream', sent, got, { isOnce: true, isOrdered: false });
+  }
+
+  async #fail(): Promise<void> {
+    const cluster = this.#cluster;
+    const victim = await this.#beginLoad();
+    switch (this.#failure) {
+      case 'kill':
+      case 'silent-kill':
+        this.#kill(victim);
+        break;
+      case 'two-kills':
+        this.#kill(victim);
+        if (this.#hasCopies) cluster.disk(victim).erase();
+        if (this.#random.below(2) === 0) await this.#brokers.calm();
+        await this.#brokers.startAll();
+        // A wiped voter counts as failed until it has caught up. With a second failure before that, the registry must stop.
+        if (this.#hasCopies) await cluster.pass(5000);
+        this.#kill(await this.#beginLoad());
+        break;
+      case 'stop':
+        await cluster.settle(cluster.stop(victim));
+        await this.#brokers.startAll();
+        break;
+      case 'power':
+        cluster.failPower(...names);
+        for (const name of names) this.#dropClientsOf(name);
+        await this.#brokers.startAll();
+        break;
+      case 'staggered':
+        await this.#restartInTurn();
+        break;
+      case 'pause': {
+        const pauseMs = 200 + this.#random.below(8000);
+        cluster.network.machine(victim).loop.pause(pauseMs);
+        this.#planLoad(10, pauseMs);
+        await cluster.pass(pauseMs);
+        break;
+      }
+      case 'partition':
+        await this.#cutOff(victim);
+    }
+  }
+
+  async #restartInTurn(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const name of names) this.#kill(name);
+    const first = this.#random.below(names.length);
+    for (const name of [...names.slice(first), ...names.slice(0, first)]) {
+      await (this.#hasCopies ? this.#brokers.open([name]) : this.#brokers.start([name]));
+      const pauseMs = 100 + this.#random.below(15_000);
+      this.#planLoad(15, pauseMs);
+      await cluster.pass(pauseMs);
+    }
+    await cluster.pass(mergedMs);
+  }
+
+  async #cutOff(victim: string): Promise<void> {
+    const { faults } = this.#cluster.network;
+    const safe = new Set(this.#published.filter(({ by, payload }) => by.acknowledged.has(payload)));
+    for (const other of names.filter((name) => name !== victim)) {
+      faults.cut(victim, other);
+      faults.cut(other, victim);
+    }
+    const cutMs = 1000 + this.#random.below(20_000);
+    this.#planLoad(20, cutMs);
+    await this.#cluster.pass(cutMs);
+    faults.heal();
+    await this.#brokers.calm();
+    await this.#cluster.pass(3000);
+    await this.#finish();
+    for (const message of this.#published) if (!safe.has(message)) this.#uncertain.add(message);
+  }
+
+  /** Returns in the middle of a burst, so that a failure meets messages on their way. */
+  async #beginLoad(): Promise<string> {
+    this.#planLoad(22, 12);
+    this.#planLoad(8, 1000);
+    await this.#cluster.pass(3 + this.#random.below(90) / 10);
+    return this.#anyNode();
+  }
+
+  #planLoad(count: number, overMs: number): void {
+    const { simulator } = this.#cluster;
+    for (let step = 0; step < count; step += 1) {
+      simulator.setTimer(after(simulator.now(), this.#random.below(overMs * 10) / 10), () => this.#act());
+    }
+  }
+
+  #act(): void {
+    const random = this.#random;
+    this.#order.act();
+    const by = findRandom(random, this.#publishers);
+    if (by?.state === 'away') by.connect(this.#anyNode());
+    if (by?.state === 'connected' && random.below(10) < 7) {
+      const topic = findRandom(random, topics) ?? '';
+      const qos = random.below(2) === 0 ? 1 : 2;
+      const line = `${by.clientId} ${topic} QoS ${qos}`;
+      const payload = `message ${this.#published.length} (${line})`;
+      this.#published.push({ payload, qos, line, topic, by });
+      by.publish(topic, payload, qos, { retain: topic === 'data/retained' });
+      return;
+    }
+    const client = findRandom(random, [...this.#roamers, ...this.#twins]);
+    this.#moves += 1;
+    if (random.below(2) === 0) client?.drop();
+    if (random.below(4) > 0) client?.connect(this.#anyNode());
+  }
+
+  #kill(name: string): void {
+    this.#cluster.kill(name, this.#failure === 'silent-kill' ? 'silent' : 'reset');
+    this.#dropClientsOf(name);
+  }
+
+  /** Stands for their keep-alive. */
+  #dropClientsOf(name: string): void {
+    const clients = [...this.#roamers, ...this.#twins, ...this.#devices, ...this.#order.clients];
+    for (const client of clients) if (client.node === name) client.drop();
+  }
+
+  /** Connects all persistent clients, and lets them finish their messages. */
+  async #finish(): Promise<void> {
+    for (let step = 0; step < 600 && this.#findUnfinished().length > 0; step += 1) {
+      for (const client of this.#roamers) if (client.state === 'away') client.connect(this.#anyNode());
+      await this.#cluster.pass(100);
+    }
+  }
+
+  #findUnfinished(): readonly SimMqttClient[] {
+    return this.#roamers.filter(({ state, openCount }) => state !== 'connected' || openCount > 0);
+  }
+
+  #anyNode(): string {
+    return findRandom(this.#random, this.#cluster.running) ?? 'a';
+  }
+
+  #findFaults(late: SimMqttClient): string[] {
+    const isWhole = this.#hasCopies || this.#failure !== 'partition';
+    const sent = (prefix: string): SentMessage[] =>
+      this.#published
+        .filter(({ topic }) => topic.startsWith(prefix))
+        .map((one) => ({
+          payload: one.payload,
+          qos: one.qos,
+          line: one.line,
+          // A client that has been in both halves has packet identifiers of two sessions, so QoS 2 promises nothing then.
+          isPromised: one.by.acknowledged.has(one.payload) && (isWhole || (one.qos === 1 && !this.#uncertain.has(one))),
+        }));
+    // A message that was on its way when all nodes died may be kept for a session that has it already.
+    const promise = { isOnce: this.#hasCopies || (isWhole && this.#failure !== 'staggered'), isOrdered: isWhole };
+    const clients = {
+      twins: this.#twins,
+      roamers: this.#roamers,
+      devices: this.#devices,
+      wills: this.#willReader.payloads,
+    };
+    return [
+      ...this.#findUnfinished().map(({ clientId, state }) => `${clientId} is ${state} and cannot finish`),
+      ...this.#readers.flatMap(({ clientId, payloads }) =>
+        findDeliveryFaults(clientId, sent('data/'), payloads, promise),
+      ),
+      ...findDeliveryFaults('direct', sent('$p2p/'), this.#direct.payloads, promise),
+      ...findDeliveryFaults(
+        'the group',
+        sent('work/'),
+        this.#workers.flatMap(({ payloads }) => payloads),
+        { ...promise, isOrdered: false },
+      ),
+      ...findClientFaults(clients, isWhole),
+      ...findRetainedFaults(sent('data/retained'), late.payloads, isWhole),
+    ];
+  }
+}

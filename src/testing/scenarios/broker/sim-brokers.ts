@@ -1,0 +1,141 @@
+import { Revocations } from '../../../cluster/access/revocations.js';
+import type { Login } from '../../../features/broker/access/admitted.js';
+import { ClientGate } from '../../../features/broker/access/client-gate.js';
+import { Broker } from '../../../features/broker/broker.js';
+import { createBrokerCounters } from '../../../features/broker/broker-counters.js';
+import { type BrokerLimits, brokerLimits } from '../../../features/broker/options.js';
+import { assert } from '../../../base/assert.js';
+import { MqttServer } from '../../../features/broker/gateway/mqtt-server.js';
+import { serveBroker } from '../../../features/broker/broker-service.js';
+import { otherNodesOf } from '../../../features/broker/cluster/other-nodes.js';
+import type { BrokerDevices } from '../../../features/broker/devices/device-view.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { concernsOf } from '../../../host/concerns.js';
+import { copiesOf } from '../../../host/copies.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type { Placement, RoleInfo } from '../../../state/placement/api.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
+import { SimCluster } from '../../sim-cluster.js';
+import { read } from '../../../config/read.js';
+import { brokerMetrics } from '../../../features/broker/broker-metrics.js';
+
+/** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
+export class SimBrokers {
+  readonly cluster: SimCluster;
+  /** Opens the device gateway of a broker. Set it before the first node starts. */
+  openDevices: ((node: ClusterNode) => Promise<BrokerDevices>) | undefined;
+  /** Makes the logins of a broker. Set it before the first node starts. */
+  openLogins: ((node: ClusterNode, revocations: Revocations) => readonly Login[]) | undefined;
+  readonly #names: readonly string[];
+  readonly #limits: BrokerLimits;
+  readonly #options: NodeOptions;
+  readonly #started = new Map<string, { readonly broker: Broker; readonly placement: Placement }>();
+
+  constructor(seed: number, names: readonly string[], limits: BrokerLimits = {}, options: NodeOptions = {}) {
+    this.cluster = new SimCluster(seed, names);
+    this.#names = names;
+    this.#limits = { slots: 8, sysPeriodMs: 0, ...limits };
+    this.#options = options;
+  }
+
+  /** Every node sees all others, and each slot has one owner and a complete follower. */
+  get isCalm(): boolean {
+    const { running } = this.cluster;
+    if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
+    const infos = running
+      .flatMap((name) => this.#started.get(name)?.placement.info() ?? [])
+      .filter(({ role }) => role === 'mqtt');
+    const sum = (count: (info: RoleInfo) => number): number => infos.reduce((total, info) => total + count(info), 0);
+    return (
+      sum(({ owned }) => owned) === this.#limits.slots && sum(({ incomplete, moving }) => incomplete + moving) === 0
+    );
+  }
+
+  broker(name: string): Broker {
+    const started = this.#started.get(name);
+    assert(started !== undefined, `a broker on ${name}`);
+    return started.broker;
+  }
+
+  /** The nodes that own a client id or a retained topic, and that keep its replica. */
+  placeOf(key: string): { readonly owner: string; readonly copy: string } {
+    const explain = (name = ''): ReturnType<Placement['explain']> | undefined =>
+      this.#started.get(name)?.placement.explain('mqtt', key);
+    const owner = explain(this.cluster.running[0])?.owner ?? '';
+    return { owner, copy: explain(owner)?.copy ?? '' };
+  }
+
+  /** Starts the nodes that do not run, and waits for calm. */
+  async startAll(): Promise<this> {
+    await this.start(this.#names.filter((name) => !this.cluster.running.includes(name)));
+    return this;
+  }
+
+  /** Starts some nodes, and waits for calm. With a suffix they get other names than their machines. */
+  async start(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
+    await this.open(names, suffix, options);
+    await this.calm();
+  }
+
+  /** Like `start`, but it only waits until the ports are open. */
+  async open(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
+    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
+  }
+
+  /** Lets time pass until `isCalm`. */
+  async calm(): Promise<void> {
+    for (let step = 0; step === 0 || !this.isCalm; step += 1) {
+      assert(step < 1200, 'brokers that are calm within two minutes');
+      await this.cluster.pass(100);
+    }
+  }
+
+  /** The steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation. */
+  async #start(name: string, options: NodeOptions): Promise<void> {
+    const node = await this.cluster.start(name, { ...this.#options, ...options });
+    const { parts, bus } = node;
+    const { clock, logger, deviceConnections: connections } = parts;
+    const shared = { clock, logger, random: parts.random.fork('broker') };
+    const placement = await parts.placement();
+    const packetBytesMax = 1_048_576;
+    const limits = read(brokerLimits, this.#limits);
+    const isAlone = (): boolean => node.members().length <= 1;
+    const counters = createBrokerCounters();
+    const revocations = new Revocations();
+    const logins = this.openLogins?.(node, revocations) ?? [];
+    const gate = new ClientGate({ ...shared, counters, logins, revocations });
+    const broker = new Broker({
+      ...shared,
+      bus,
+      placement,
+      links: parts.links(),
+      limits,
+      connectTimeoutMs: 10_000,
+      packetBytesMax,
+      counters,
+      acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
+      concerns: concernsOf(node),
+      otherNodes: otherNodesOf(node),
+      copies: copiesOf(node),
+      durablePublisher: durablePublisherOf(node),
+      gate,
+      devices: await this.openDevices?.(node),
+      isAlone,
+    });
+    const server = new MqttServer(
+      { ...shared, connections },
+      { listen: { host: name, port: 1883 }, packetBytesMax, insecure: true },
+    );
+    const service = serveBroker(node, broker, () => server.closePort());
+    this.#started.set(name, { broker, placement });
+    parts.onStop('mqtt broker', async () => {
+      await server.closePort();
+      await broker.stop();
+      service.stop();
+      await server.stop();
+    });
+    await broker.whenReady();
+    await server.servePackets(broker);
+    service.advertise(`${name}:1883`);
+  }
+}

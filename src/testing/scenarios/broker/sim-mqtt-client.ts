@@ -1,0 +1,190 @@
+import {
+  generate,
+  type IConnackPacket,
+  type IConnectPacket,
+  type IDisconnectPacket,
+  type IPublishPacket,
+  type Packet,
+  parser,
+  type QoS,
+} from 'mqtt-packet';
+import type { Connection } from '../../../io/transport/connections.js';
+import type { SimCluster } from '../../sim-cluster.js';
+
+/** How a simulated client connects. It has a persistent session, unless `clean` is true. */
+export interface SimClientOptions extends Partial<IConnectPacket> {
+  readonly clientId: string;
+  /** It subscribes to these at QoS 2 whenever it has no session. */
+  readonly filters?: readonly string[];
+  /** Gives each connection a will of its own. */
+  readonly createWill?: () => NonNullable<IConnectPacket['will']>;
+  /** Called after each CONNACK that admits it. */
+  readonly onAdmitted?: (client: SimMqttClient) => void;
+}
+
+/** An MQTT client, of version 5 unless its options name another. It keeps its side of the session, as the standard demands. Another library reads and writes its packets. */
+export class SimMqttClient {
+  readonly clientId: string;
+  /** What its program has got. */
+  readonly messages: IPublishPacket[] = [];
+  /** The payloads that the broker has accepted. */
+  readonly acknowledged: Set<string> = new Set();
+  /** How often the broker had no session for it. */
+  newSessionCount = 0;
+  /** The node of its connection, or of the last one. */
+  node = '';
+  state: 'away' | 'connecting' | 'connected' = 'away';
+  lastDisconnect: IDisconnectPacket | undefined;
+  /** False: it takes messages without an answer. */
+  acknowledges = true;
+  readonly #cluster: SimCluster;
+  readonly #options: SimClientOptions;
+  readonly #version: { readonly protocolVersion: 3 | 4 | 5 };
+  readonly #outgoing = new Map<number, Packet>();
+  readonly #incoming = new Set<number>();
+  #connection: Connection | undefined;
+  #isAdmitted = false;
+  #isSubscribed = false;
+  #attempt = 0;
+  #lastId = 0;
+
+  constructor(cluster: SimCluster, options: SimClientOptions) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#version = { protocolVersion: options.protocolVersion ?? 5 };
+    this.clientId = options.clientId;
+  }
+
+  get payloads(): string[] {
+    return this.messages.map(({ payload }) => payload.toString());
+  }
+
+  /** Its messages whose exchange is not complete. */
+  get openCount(): number {
+    return this.#outgoing.size;
+  }
+
+  /** Connects to a node. An earlier connection stays open and silent, like that of a device that has changed its network. */
+  connect(node: string): void {
+    const attempt = (this.#attempt += 1);
+    this.#connection = undefined;
+    this.node = node;
+    this.state = 'connecting';
+    this.#cluster.network
+      .machine('clients')
+      .connections.dial({ host: node, port: 1883 }, { timeoutMs: 500 })
+      .then(
+        (connection) => (attempt === this.#attempt ? this.#greet(connection) : connection.destroy()),
+        () => attempt === this.#attempt && this.drop(),
+      );
+  }
+
+  /** Breaks the connection. */
+  drop(): void {
+    const connection = this.#connection;
+    this.#attempt += 1;
+    this.#connection = undefined;
+    this.state = 'away';
+    connection?.destroy();
+  }
+
+  publish(topic: string, payload: string, qos: QoS, more: Partial<IPublishPacket> = {}): void {
+    this.#lastId = (this.#lastId % 60_000) + 1;
+    const packet = {
+      cmd: 'publish',
+      topic,
+      payload,
+      qos,
+      dup: false,
+      retain: false,
+      messageId: this.#lastId,
+      ...more,
+    } as const;
+    // Open messages are sent again after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
+    const mustWait = qos > 0 && !this.#isAdmitted && this.#outgoing.size > 0;
+    if (qos > 0) this.#outgoing.set(packet.messageId, packet);
+    if (!mustWait) this.#send(packet);
+  }
+
+  subscribe(filters: readonly string[], qos: QoS): void {
+    this.#send({ cmd: 'subscribe', messageId: 65_000, subscriptions: filters.map((topic) => ({ topic, qos })) });
+  }
+
+  #greet(connection: Connection): void {
+    const { clean = false, properties, createWill } = this.#options;
+    const reader = parser({ ...this.#version });
+    reader.on('packet', (packet) => this.#connection === connection && this.#onPacket(packet));
+    connection.listen({
+      // The parser takes any bytes, and keeps them.
+      onBytes: (bytes) => reader.parse(new Uint8Array(bytes) as Parameters<typeof reader.parse>[0]),
+      onDrain: () => undefined,
+      onClosed: () => this.#connection === connection && this.drop(),
+    });
+    this.#connection = connection;
+    this.#isAdmitted = false;
+    this.#send({
+      cmd: 'connect',
+      ...this.#version,
+      ...this.#options,
+      ...(createWill && { will: createWill() }),
+      clean,
+      properties: { sessionExpiryInterval: clean ? 0 : 86_400, ...properties },
+    });
+  }
+
+  #onPacket(packet: Packet): void {
+    const { messageId = 0 } = packet;
+    if (packet.cmd === 'connack') this.#onConnack(packet);
+    else if (packet.cmd === 'publish') this.#onPublish(packet, messageId);
+    else if (packet.cmd === 'puback' || packet.cmd === 'pubrec') {
+      this.#onReceipt(messageId, (packet.reasonCode ?? 0) < 0x80);
+    } else if (packet.cmd === 'pubcomp') this.#outgoing.delete(messageId);
+    else if (packet.cmd === 'disconnect') this.lastDisconnect = packet;
+    else if (packet.cmd === 'pubrel') {
+      this.#incoming.delete(messageId);
+      this.#send({ cmd: 'pubcomp', messageId });
+    } else if (packet.cmd === 'suback') {
+      this.#isSubscribed = true;
+      this.state = 'connected';
+    }
+  }
+
+  #onConnack({ reasonCode, returnCode, sessionPresent }: IConnackPacket): void {
+    const { filters = [] } = this.#options;
+    if ((reasonCode ?? returnCode) !== 0) return;
+    this.#isAdmitted = true;
+    if (!sessionPresent) {
+      this.newSessionCount += 1;
+      this.#isSubscribed = filters.length === 0;
+      this.#outgoing.clear();
+      this.#incoming.clear();
+    }
+    for (const packet of this.#outgoing.values()) {
+      this.#send(packet.cmd === 'publish' ? { ...packet, dup: true } : packet);
+    }
+    this.#options.onAdmitted?.(this);
+    if (this.#isSubscribed || filters.length === 0) this.state = 'connected';
+    else this.subscribe(filters, 2);
+  }
+
+  #onPublish(packet: IPublishPacket, messageId: number): void {
+    if (packet.qos < 2 || !this.#incoming.has(messageId)) this.messages.push(packet);
+    if (packet.qos === 2) this.#incoming.add(messageId);
+    if (packet.qos > 0 && this.acknowledges) this.#send({ cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId });
+  }
+
+  #onReceipt(messageId: number, isAccepted: boolean): void {
+    const sent = this.#outgoing.get(messageId);
+    if (sent?.cmd !== 'publish') return;
+    if (isAccepted) this.acknowledged.add(sent.payload.toString());
+    if (sent.qos === 1 || !isAccepted) this.#outgoing.delete(messageId);
+    else {
+      this.#outgoing.set(messageId, { cmd: 'pubrel', messageId });
+      this.#send({ cmd: 'pubrel', messageId });
+    }
+  }
+
+  #send(packet: Packet): void {
+    this.#connection?.write(generate(packet, this.#version));
+  }
+}

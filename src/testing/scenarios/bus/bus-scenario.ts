@@ -1,0 +1,206 @@
+import { silentLogger } from '../../../base/logger.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
+import { createClusterBus, type ClusterBus } from '../../../cluster/bus/cluster/create-cluster-bus.js';
+import { SharedTables } from '../../../cluster/table/shared-tables.js';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { MemoryLinks, type MemoryNode } from '../../memory-links.js';
+import { Simulator } from '../../simulator.js';
+import { BusChecker } from './bus-checker.js';
+import { everyTopic, knownLanes, linkedLives } from './event-views.js';
+import { findInterestFaults } from './interest-checker.js';
+import { RandomSubscriptions } from './random-subscriptions.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { must } from '../../../base/assert.js';
+
+/**
+ * Buses of several nodes on links in memory, with random use and random faults: publishing, subscribing, updating,
+ * stopping, slow handlers, lost links, partitions, congestion, restarts. Then all faults end, and the checker
+ * decides. Faults that need whole nodes are tested by the scenario `events`.
+ */
+export const busScenario: SimScenario = {
+  name: 'bus',
+  summary: 'publish, subscribe and lose links, nodes and patience; every event is accounted for',
+  run: (seed) => new BusRun(seed).run(),
+};
+
+const names = ['n0', 'n1', 'n2', 'n3'];
+const steps = 150;
+
+/** One life of a node. */
+interface BusHost {
+  readonly life: string;
+  readonly bus: ClusterBus;
+  readonly tables: SharedTables;
+  readonly subscriptions: RandomSubscriptions;
+  published: number;
+}
+
+class BusRun {
+  readonly #sim: Simulator;
+  readonly #checker = new BusChecker();
+  readonly #counts = { restarts: 0, cuts: 0, drops: 0 };
+  readonly #hub: MemoryLinks;
+  readonly #random: Random;
+  readonly #hosts = new Map<string, BusHost>();
+  readonly #cuts = new Set<string>();
+
+  constructor(seed: number) {
+    this.#sim = new Simulator({ seed });
+    this.#random = this.#sim.random.fork('bus');
+    this.#hub = new MemoryLinks(this.#sim, { delayMs: 2, silentMs: 300, reconnectMs: 40 });
+  }
+
+  async run(): Promise<SimOutcome> {
+    for (const name of names) await this.#start(name, this.#hub.add(name));
+    await this.#sim.runAsync(200);
+    for (let step = 0; step < steps; step += 1) await this.#step();
+    await this.#heal();
+    const { faults, publishedCount: published, deliveries: delivered } = this.#checker;
+    return toOutcome(this.#sim, faults, { published, delivered, ...this.#counts });
+  }
+
+  async #step(): Promise<void> {
+    const draw = this.#random.below(100);
+    const name = pickRandom(this.#random, names);
+    const { subscriptions } = this.#host(name);
+    if (draw < 45) this.#publishBurst(name);
+    else if (draw < 65) subscriptions.add();
+    else if (draw < 72) subscriptions.update(findRandom(this.#random, subscriptions.entries));
+    else if (draw < 80) subscriptions.stopOne();
+    else if (draw < 88) this.#dropLink(name);
+    else if (draw < 92) this.#toggleCut(name);
+    else if (draw < 96) this.#congest(name);
+    else if (draw < 98) await this.#restart(name);
+    for (const host of this.#hosts.values()) host.subscriptions.beSureAgain();
+    await this.#sim.runAsync(this.#random.below(60));
+  }
+
+  /** Ends all faults, lets everything arrive, and checks that all nodes know all subscriptions. */
+  async #heal(): Promise<void> {
+    for (const cut of this.#cuts) this.#hub.heal(...toPair(cut));
+    for (const left of names) {
+      for (const right of names) this.#hub.congest(left, right, false);
+    }
+    await this.#sim.runAsync(healMs);
+    // A slow lossless subscription takes the events of all peers one by one. One that is blocked never ends.
+    const isQuiet = (): boolean => [...this.#hosts.values()].every(isIdle);
+    const hasSettled = await this.#sim.runUntil(isQuiet, quietMaxMs);
+    if (!hasSettled) this.#checker.faults.push(`not quiet ${quietMaxMs} ms after all healed`);
+    this.#checker.judgeLosses();
+    this.#compareInterest();
+    for (const name of names) await this.#end(name);
+    this.#hub.stop();
+  }
+
+  #compareInterest(): void {
+    const interests = everyTopic.flatMap((topic) =>
+      Array.from(this.#hosts, ([node, { bus, subscriptions }]) => ({
+        node,
+        topic,
+        wants: subscriptions.wants(topic),
+        sendsTo: [...new Set(bus.explain(topic).nodes.map((one) => one.node))],
+      })),
+    );
+    this.#checker.faults.push(...findInterestFaults(interests));
+  }
+
+  #publishBurst(name: string): void {
+    const host = this.#host(name);
+    const count = this.#random.below(10) === 0 ? 600 : 1 + this.#random.below(20);
+    // A burst takes one turn, in which the node learns nothing about its peers.
+    const lanes = new Map<string, ReadonlySet<string>>();
+    for (let index = 0; index < count; index += 1) {
+      const topic = pickRandom(this.#random, everyTopic);
+      const known = lanes.get(topic) ?? knownLanes(host.bus, topic);
+      lanes.set(topic, known);
+      const value = { life: host.life, number: (host.published += 1) };
+      this.#checker.willPublish(value, topic, known);
+      const receipt = host.bus.publish(topic, value);
+      this.#checker.published(value, receipt);
+      this.#sim.mark(receipt.nodes);
+    }
+  }
+
+  #dropLink(name: string): void {
+    this.#counts.drops += 1;
+    this.#hub.drop(name, pickRandom(this.#random, names));
+  }
+
+  #toggleCut(name: string): void {
+    const other = pickRandom(this.#random, names);
+    if (other === name) return;
+    const cut = [name, other].toSorted().join(' ');
+    if (this.#cuts.delete(cut)) {
+      this.#hub.heal(...toPair(cut));
+      return;
+    }
+    this.#counts.cuts += 1;
+    this.#cuts.add(cut);
+    this.#hub.cut(...toPair(cut));
+  }
+
+  #congest(name: string): void {
+    const other = pickRandom(this.#random, names);
+    if (other !== name) this.#hub.congest(name, other, this.#random.below(2) === 0);
+  }
+
+  async #restart(name: string): Promise<void> {
+    this.#counts.restarts += 1;
+    await this.#end(name);
+    await this.#start(name, this.#hub.restart(name));
+  }
+
+  async #end(name: string): Promise<void> {
+    const host = this.#host(name);
+    this.#checker.lifeEnded(host.life);
+    await host.bus.stop();
+    await host.tables.stop();
+  }
+
+  async #start(name: string, node: MemoryNode): Promise<void> {
+    const { links, membership, id } = node;
+    const life = `${id.name}@${id.epoch}`;
+    const shared = { links, membership, clock: this.#sim, logger: silentLogger, metrics: noMetrics };
+    const tables = new SharedTables(shared);
+    const random = this.#sim.random.fork(life);
+    const deps = { ...shared, tables, random, self: id, codec: createMsgpackCodec() };
+    const bus = createClusterBus(deps, { windowEventsMax: 400, ownLaneEventsMax: 200, exactRowsMax: 2 });
+    const subscriptions = new RandomSubscriptions(
+      { ...subscriptionRules, checker: this.#checker, random: this.#random, handled: () => this.#sim.mark(1) },
+      { life, bus, linked: () => linkedLives(bus.links()), pause: (ms) => sleep(this.#sim, ms) },
+    );
+    this.#hosts.set(name, { life, bus, tables, subscriptions, published: 0 });
+    bus.onUndelivered(({ node: peer, count }) => this.#checker.senderLost(life, peer, count));
+    await tables.start();
+    await bus.start();
+  }
+
+  #host(name: string): BusHost {
+    return must(this.#hosts.get(name), `a node ${name}`);
+  }
+}
+
+/** True if nothing waits in its queues or on the way to a peer. */
+function isIdle({ bus, subscriptions }: BusHost): boolean {
+  return subscriptions.isIdle && bus.links().every(({ inFlight }) => inFlight === 0);
+}
+
+/** Links, and the subscriptions known over them, are back within this time. */
+const healMs = 10_000;
+
+/** Twice the time that a subscription needs for 200 events from each of three peers, at 20 ms each. */
+const quietMaxMs = 24_000;
+
+const subscriptionRules = {
+  patterns: [...everyTopic, '/a/*', '/**', '/*/a', '/b/**', '/**/a', '/c/**/a', '/{x}'],
+  slowEvery: 3,
+  slowMaxMs: 20,
+  queueMax: 1024,
+};
+
+function toPair(cut: string): [string, string] {
+  const [left = '', right = ''] = cut.split(' ');
+  return [left, right];
+}

@@ -1,0 +1,332 @@
+import { must } from '../../../base/assert.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.js';
+import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../../../cluster/bus/api.js';
+import { BusChecker, GapLog, type MarkedValue } from './bus-checker.js';
+import { EventNode, isQuiet, listInterests, LossLog } from './event-node.js';
+import { everyTopic, knownLanes } from './event-views.js';
+import { GroupChecker } from './group-checker.js';
+import { findInterestFaults } from './interest-checker.js';
+import { RequestChecker } from './request-checker.js';
+import { SimCluster } from '../../sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import type { SubscriptionRules } from './random-subscriptions.js';
+
+/**
+ * The event bus of whole nodes under faults, then a quiet time. No event may come twice, unwanted or out of order.
+ * Each event that is missing must be explained by a receipt, a gap, the sender's report or a policy. A group's event
+ * reaches one member. Requests settle in time. At the end all nodes agree on who wants which events.
+ */
+export const eventScenario: SimScenario = {
+  name: 'events',
+  summary: 'events, groups, requests and confirmations of whole nodes under faults; every event is accounted for',
+  run: (seed) => new EventRun(seed).run(),
+};
+
+const steps = 60;
+const healMaxMs = 120_000;
+const requestMs = 3000;
+/** Longer than the slowest handler needs for the events that it has started. */
+const quietMs = 5000;
+
+class EventRun {
+  readonly #cluster: SimCluster;
+  readonly #random: Random;
+  readonly #names: readonly string[];
+  /** Every fourth seed overflows the window of a link. That takes as long as the rest of a run. */
+  readonly #floodEvents: number;
+  /** In every fourth seed, group members are slow and lossless, each with its own lane from each node. */
+  readonly #groupOverflow: OverflowPolicy;
+  readonly #rules: SubscriptionRules;
+  readonly #checker = new BusChecker();
+  readonly #requests = new RequestChecker();
+  readonly #log = new LossLog(this.#checker);
+  readonly #hosts = new Map<string, EventNode>();
+  readonly #groups = new Map<string, GroupChecker>();
+  readonly #faults: string[] = [];
+  readonly #counts = {
+    kills: 0,
+    stops: 0,
+    partitions: 0,
+    stalls: 0,
+    losses: 0,
+    slow: 0,
+    gaps: 0,
+    receiptDrops: 0,
+    policyDrops: 0,
+    confirmed: 0,
+    unconfirmed: 0,
+    answered: 0,
+    unanswered: 0,
+  };
+
+  constructor(seed: number) {
+    this.#floodEvents = seed % 4 === 0 ? 20_000 : 3000;
+    this.#groupOverflow = seed % 4 === 1 ? 'block' : 'drop-oldest';
+    this.#names = Array.from({ length: 3 + (seed % 3) }, (_, index) => `n${index + 1}`);
+    this.#cluster = new SimCluster(seed, this.#names);
+    this.#random = this.#cluster.simulator.random.fork('events');
+    this.#rules = {
+      checker: this.#checker,
+      random: this.#random,
+      patterns: [...everyTopic, '/a/*', '/*/a', '/b/**', '/a/**', '/c/**/a', '/{x}'],
+      slowEvery: 4,
+      slowMaxMs: 30,
+      queueMax: 32_768,
+      handled: () => this.#cluster.simulator.mark(1),
+      count: (what, by) => addCount(this.#counts, what, by),
+    };
+    const nowMs = (): number => this.#cluster.simulator.now();
+    for (const strategy of groupStrategies) this.#groups.set(strategy, new GroupChecker(strategy, nowMs));
+  }
+
+  async run(): Promise<SimOutcome> {
+    for (const name of this.#names) await this.#start(name);
+    for (let step = 0; step < steps; step += 1) await this.#step();
+    await this.#heal();
+    const faults = [
+      ...this.#faults,
+      ...[this.#checker, this.#requests, ...this.#eachGroup()].flatMap((one) => one.faults),
+    ];
+    return toOutcome(this.#cluster.simulator, faults, {
+      published: this.#checker.publishedCount,
+      delivered: this.#checker.deliveries,
+      grouped: this.#eachGroup().reduce((sum, group) => sum + group.delivered, 0),
+      unknown: this.#log.unknown,
+      unsent: this.#log.unsent,
+      refused: this.#log.refused,
+      ...this.#counts,
+    });
+  }
+
+  async #start(name: string): Promise<void> {
+    let host: EventNode;
+    try {
+      host = new EventNode(
+        await this.#cluster.settle(this.#cluster.start(name, { drainMs: 2000 }), 30_000),
+        this.#rules,
+      );
+    } catch (error) {
+      this.#faults.push(`start of ${name}: ${String(error)}`);
+      return;
+    }
+    this.#log.watch(host);
+    this.#hosts.set(name, host);
+    const { life } = host;
+    host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
+    for (let count = 0; count < 3; count += 1) host.subscriptions.add();
+    this.#join(host);
+  }
+
+  async #step(): Promise<void> {
+    const host = findRandom(this.#random, [...this.#hosts.values()]);
+    const draw = this.#random.below(100);
+    if (host === undefined || draw >= 80) await this.#disturb(host);
+    else if (draw < 35) this.#publish(host);
+    else if (draw < 50) this.#publishToGroups(host);
+    else if (draw < 58) host.subscriptions.add();
+    else if (draw < 62) this.#update(host);
+    else if (draw < 66) host.subscriptions.stopOne();
+    else if (draw < 72) this.#confirm(host);
+    else if (draw < 78) this.#ask(host);
+    else this.#changeGroups(host);
+    for (const one of this.#hosts.values()) one.subscriptions.beSureAgain();
+    await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
+  }
+
+  async #disturb(host: EventNode | undefined): Promise<void> {
+    const { network } = this.#cluster;
+    const { faults } = network;
+    const name = host?.node.name ?? '';
+    const draw = this.#random.below(9);
+    if (draw === 0 && this.#hosts.size > 2) this.#kill(name);
+    else if (draw === 1 && this.#hosts.size > 2) await this.#stopNode(name);
+    else if (draw === 2 || draw === 3) {
+      const missing = this.#names.find((one) => !this.#hosts.has(one));
+      if (missing !== undefined) await this.#start(missing);
+    } else if (draw === 4) {
+      this.#counts.partitions += 1;
+      const left = this.#names.filter(() => this.#random.below(2) === 0);
+      faults.partition(
+        left,
+        this.#names.filter((one) => !left.includes(one)),
+      );
+    } else if (draw === 5 || draw === 6) faults.heal();
+    else if (draw === 7 && host !== undefined) {
+      this.#counts.stalls += 1;
+      const stallMs = this.#random.below(4000);
+      host.stalledUntilMs = Math.max(host.stalledUntilMs, this.#cluster.simulator.now()) + stallMs;
+      network.machine(name).loop.stall(stallMs, 'timer');
+    } else {
+      this.#counts.losses += 1;
+      faults.setEverywhere({ lossPercent: this.#random.below(15) });
+    }
+  }
+
+  #kill(name: string): void {
+    this.#counts.kills += 1;
+    const host = must(this.#hosts.get(name), `a node ${name}`);
+    for (const { group, member, subscription } of host.members) group.died(member, subscription.stats.queued);
+    for (const { node, epoch, inFlight } of host.node.bus.links()) {
+      for (const group of this.#eachGroup()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
+    }
+    this.#cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
+    this.#ended(name);
+  }
+
+  async #stopNode(name: string): Promise<void> {
+    this.#counts.stops += 1;
+    const host = this.#hosts.get(name);
+    if (host === undefined) return;
+    // The node withdraws its interest itself. It may still get events until then, but none are expected.
+    for (const { checked } of host.subscriptions.entries) checked.isSure = false;
+    try {
+      await this.#cluster.settle(this.#cluster.stop(name), 30_000);
+    } catch (error) {
+      this.#faults.push(`stop of ${name}: ${String(error)}`);
+    }
+    this.#ended(name);
+  }
+
+  #ended(name: string): void {
+    const host = this.#hosts.get(name);
+    if (host === undefined) return;
+    this.#checker.lifeEnded(host.life);
+    this.#hosts.delete(name);
+  }
+
+  #publish(host: EventNode): void {
+    const draw = this.#random.below(40);
+    const count = draw === 0 ? this.#floodEvents : draw < 4 ? 1500 : 1 + this.#random.below(30);
+    // What the node knows cannot change within this turn.
+    const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
+    for (let index = 0; index < count; index += 1) {
+      const topic = pickRandom(this.#random, everyTopic);
+      const value = this.#draw(host, topic, known.get(topic));
+      const receipt = host.node.bus.publish(topic, value);
+      this.#checker.published(value, receipt);
+      this.#counts.receiptDrops += receipt.dropped;
+    }
+  }
+
+  #draw(host: EventNode, topic: string, known = knownLanes(host.node.bus, topic)): MarkedValue {
+    const value = { life: host.life, number: (host.published += 1) };
+    this.#checker.willPublish(value, topic, known);
+    return value;
+  }
+
+  #publishToGroups(host: EventNode): void {
+    const group = findRandom(this.#random, this.#eachGroup());
+    if (group === undefined) return;
+    for (let count = 1 + this.#random.below(20); count > 0; count -= 1) {
+      const value = { life: host.life, number: (host.published += 1) };
+      group.willPublish(value);
+      const key = `key-${this.#random.below(8)}`;
+      const before = host.node.bus.links();
+      const receipt = host.node.bus.publish(`/group/${group.name}`, value, { key });
+      const link = host.node.bus.links().find(({ sent }, index) => sent > (before[index]?.sent ?? 0));
+      const to = link === undefined ? host.life : `${link.node}@${link.epoch}`;
+      if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value, to);
+    }
+  }
+
+  #confirm(host: EventNode): void {
+    const topic = pickRandom(this.#random, everyTopic);
+    const value = this.#draw(host, topic);
+    const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
+    const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestMs });
+    this.#watch(host, `${level} confirmation of ${value.number} by ${host.life}`, report, (outcome) => {
+      this.#checker.published(value, outcome);
+      this.#counts.confirmed += outcome.confirmed.length;
+      this.#counts.unconfirmed += outcome.missing.length;
+      if (level === 'handled') this.#checker.confirmed(value, outcome.confirmed);
+    });
+  }
+
+  #ask(host: EventNode): void {
+    const name = pickRandom(this.#random, this.#names);
+    const question = `${host.life} asks ${this.#random.below(1_000_000)}`;
+    const answer = host.node.bus.request(`/ask/${name}`, question, { timeoutMs: requestMs });
+    this.#watch(host, `request ${question} of ${name}`, answer, (event) => {
+      this.#counts.answered += 1;
+      this.#requests.answered(question, name, event.value);
+    });
+  }
+
+  #watch<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
+    host.open += 1;
+    const dueMs = this.#cluster.simulator.now() + requestMs;
+    const settled = promise.then(then, (error: unknown) => {
+      this.#counts.unanswered += 1;
+      this.#requests.failed(what, error);
+      return undefined;
+    });
+    void settled.finally(() => {
+      host.open -= 1;
+      // Stalls of the machine delay it, and they add up.
+      const lateMs = this.#cluster.simulator.now() - Math.max(dueMs, host.stalledUntilMs);
+      this.#requests.settled(`${what} at ${host.life}`, lateMs);
+    });
+  }
+
+  #update({ subscriptions }: EventNode): void {
+    const { entries } = subscriptions;
+    subscriptions.update(entries[this.#random.below(Math.max(1, entries.length))]);
+  }
+
+  #join(host: EventNode): void {
+    for (const strategy of groupStrategies) if (this.#random.below(3) > 0) this.#joinOne(host, strategy);
+  }
+
+  #joinOne(host: EventNode, strategy: GroupStrategy): void {
+    const group = this.#groups.get(strategy);
+    if (group === undefined || host.members.some((other) => other.group === group)) return;
+    const gaps = new GapLog();
+    const dropped = (): number => subscription.stats.dropped;
+    const member = { life: host.life, dropped, gapOf: (life: string): number => gaps.of(life) };
+    const overflow = this.#groupOverflow;
+    const handle = (event: BusEvent): Promise<void> | undefined => {
+      group.got(member, event);
+      return overflow === 'block' ? host.pause(10) : undefined;
+    };
+    const subscription = host.node.bus.subscribe(`/group/${strategy}`, handle, {
+      group: { name: strategy, strategy },
+      onGap: (gap) => gaps.add(gap),
+      ...(overflow === 'block' ? { overflow, queueMax: 20, concurrencyMax: 1 } : {}),
+    });
+    group.add(member);
+    host.members.push({ subscription, group, member });
+  }
+
+  #changeGroups(host: EventNode): void {
+    const entry = findRandom(this.#random, host.members);
+    if (entry === undefined || this.#random.below(2) === 0) {
+      this.#join(host);
+      return;
+    }
+    host.members = host.members.filter((other) => other !== entry);
+    entry.subscription.stop();
+  }
+
+  async #heal(): Promise<void> {
+    const { simulator, network } = this.#cluster;
+    network.faults.heal();
+    network.faults.setEverywhere({ lossPercent: 0 });
+    for (const name of this.#names) if (!this.#hosts.has(name)) await this.#start(name);
+    const differences = (topics: readonly string[]): readonly string[] =>
+      findInterestFaults(listInterests([...this.#hosts.values()], topics));
+    const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
+    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences(everyTopic));
+    // A slow lossless subscription takes 30 ms for each of up to 1024 events of each node. A lane that is blocked
+    // never ends.
+    await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
+    await this.#cluster.pass(quietMs);
+    for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);
+    this.#checker.judgeLosses();
+    for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.toldOf(from, to));
+    for (const name of this.#names) await this.#stopNode(name);
+  }
+
+  #eachGroup(): readonly GroupChecker[] {
+    return [...this.#groups.values()];
+  }
+}

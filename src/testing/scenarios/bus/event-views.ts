@@ -1,0 +1,33 @@
+import { groupStrategies } from '../../../cluster/bus/api.js';
+import type { BusLinkInfo } from '../../../cluster/bus/link-info.js';
+import type { EventBus } from '../../../cluster/bus/event-bus.js';
+
+/** The topics that events are published on. */
+export const everyTopic: readonly string[] = ['/a', '/a/b', '/a/c', '/b/a', '/b/a/c', '/c/b/a', '/c/d', '/d'];
+
+/** The lanes that a node would use for an event on a topic, as `shared NODE` or `lane N NODE`, for `BusChecker`. */
+export function knownLanes(bus: Pick<EventBus, 'explain'>, topic: string): ReadonlySet<string> {
+  const known = new Set<string>();
+  for (const { node, because } of bus.explain(topic).nodes) {
+    for (const why of because) known.add(`${/^lossless (lane \d+)/.exec(why)?.[1] ?? 'shared'} ${node}`);
+  }
+  return known;
+}
+
+/** The lives that a node has a link to, as `NODE@EPOCH`. */
+export function linkedLives(links: readonly Pick<BusLinkInfo, 'node' | 'epoch' | 'linked'>[]): readonly string[] {
+  return links.filter(({ linked }) => linked).map(({ node, epoch }) => `${node}@${epoch}`);
+}
+
+/** The lives that a node has a link to and that want anything. */
+export function linkedTo(bus: EventBus): readonly string[] {
+  const topics = [...everyTopic, ...groupStrategies.map((strategy) => `/group/${strategy}`)];
+  const linkedCount = linkedLives(bus.links()).length;
+  const lives = new Set<string>();
+  // An explanation is costly, and the first ones mostly name every linked peer.
+  for (const topic of topics) {
+    if (lives.size === linkedCount) break;
+    for (const life of linkedLives(bus.explain(topic).nodes)) lives.add(life);
+  }
+  return [...lives];
+}

@@ -1,0 +1,202 @@
+import { errorText, readField } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type { DeviceStatus } from '../../../features/devices/api.js';
+import { SimCluster, withCopies } from '../../sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import {
+  type CommandFacts,
+  findCommandFault,
+  findFlickerFaults,
+  findRecordFaults,
+  findWatchFaults,
+} from './devices-checker.js';
+import { type SimDevice, SimFleet } from './sim-fleet.js';
+
+/** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has replication. */
+export const devicesScenario: SimScenario = {
+  name: 'devices',
+  summary:
+    'devices move while nodes die, restart and separate: no state twice, the last one is true, each command has a true result',
+  run: (seed) => new DevicesRun(seed).run(),
+};
+
+const deviceNames = ['p/a', 'p/b', 'p/c', 'p/d', 'p/e'];
+/** Never disconnects by itself. */
+const steady = 'p/steady';
+
+class DevicesRun {
+  readonly #names: readonly string[];
+  readonly #options: NodeOptions;
+  readonly #cluster: SimCluster;
+  readonly #fleet: SimFleet;
+  readonly #random: Random;
+  readonly #up = new Set<ClusterNode>();
+  readonly #connections: SimDevice[] = [];
+  readonly #seen = new Map<ClusterNode, DeviceStatus[]>();
+  readonly #open = new Map<number, ClusterNode>();
+  readonly #ended: Omit<CommandFacts, 'received'>[] = [];
+  readonly #counts: Record<string, number> = {};
+  #tokens = 0;
+  #wasCalm = true;
+  #wasSplit = false;
+
+  constructor(seed: number) {
+    this.#names = seed % 4 === 0 ? ['n1', 'n2', 'n3', 'n4'] : ['n1', 'n2', 'n3'];
+    this.#options = seed % 4 === 2 ? withCopies(this.#names) : {};
+    this.#cluster = new SimCluster(seed, this.#names);
+    this.#cluster.deviceSlots = 4;
+    this.#fleet = new SimFleet(this.#cluster);
+    this.#random = this.#cluster.simulator.random.fork('devices');
+    for (const name of this.#names) {
+      this.#cluster.network.machine(name, { wallClockOffsetMs: this.#random.below(3000) });
+    }
+  }
+
+  async run(): Promise<SimOutcome> {
+    const cluster = this.#cluster;
+    await cluster.settle(Promise.all(this.#names.map((name) => this.#start(name))));
+    await cluster.pass(1500);
+    for (const name of [steady, ...deviceNames.slice(1)]) this.#connect(name);
+    await this.#play(4, 50);
+    for (let fault = this.#random.below(2); fault < 2; fault += 1) await this.#fail();
+    const faults = await this.#awaitTruth();
+    for (const facts of this.#ended) {
+      const fault = findCommandFault({
+        ...facts,
+        received: this.#fleet.received.filter((token) => token === facts.token).length,
+      });
+      if (fault !== undefined) faults.push(fault);
+    }
+    const seen = [...this.#seen.values()].flat();
+    for (const { state, reason = state } of seen) addCount(this.#counts, `state ${reason}`);
+    if (!this.#wasSplit && this.#live(steady).length > 0) faults.push(...findFlickerFaults(seen, steady));
+    return toOutcome(cluster.simulator, faults, this.#counts);
+  }
+
+  async #start(name: string): Promise<void> {
+    await this.#fleet.start(name, this.#options);
+    const node = this.#cluster.node(name);
+    const seen: DeviceStatus[] = [];
+    this.#up.add(node);
+    this.#seen.set(node, seen);
+    const watch = async (): Promise<void> => {
+      for await (const status of node.devices.watch()) seen.push(status);
+    };
+    void watch();
+  }
+
+  async #fail(): Promise<void> {
+    const cluster = this.#cluster;
+    const node = this.#pick([...this.#up]);
+    const kind = this.#pick(['reset', 'silent', 'stop', 'split', 'split'] as const);
+    addCount(this.#counts, kind);
+    this.#wasCalm = false;
+    if (kind === 'split') {
+      const half = this.#names.filter((name) => name === node.name || name === 'n4');
+      this.#wasSplit = true;
+      cluster.network.faults.partition(
+        half,
+        this.#names.filter((name) => !half.includes(name)),
+      );
+    } else {
+      this.#up.delete(node);
+      if (kind === 'stop') await cluster.settle(cluster.stop(node.name));
+      else cluster.kill(node.name, kind);
+    }
+    // A node that hears nobody needs more than half a minute to give the others up.
+    await this.#play(8, this.#pick(kind === 'split' ? [300, 300, 2000, 2000, 2000, 2000, 2000, 11_000] : [50, 1000]));
+    if (kind === 'split') cluster.network.faults.heal();
+    else if (this.#up.size < 2 || this.#random.below(2) === 0) await cluster.settle(this.#start(node.name));
+    await this.#play(4, 300);
+  }
+
+  async #play(steps: number, pauseMsMax: number): Promise<void> {
+    for (let step = 0; step < steps; step += 1) {
+      const name = this.#pick(deviceNames);
+      const choice = this.#random.below(7);
+      // 0 leaves, 1 moves, and 2 moves while its old connection stays open.
+      if (choice < 2) for (const connection of this.#live(name)) connection.close('lost');
+      if (choice > 2) void this.#command(name);
+      else if (choice > 0) this.#connect(name);
+      await this.#cluster.pass(this.#random.below(pauseMsMax));
+    }
+  }
+
+  #connect(name: string): void {
+    this.#connections.push(this.#fleet.connect(this.#pick([...this.#up]).name, name).subscribe());
+  }
+
+  async #command(device: string): Promise<void> {
+    const node = this.#pick([...this.#up]);
+    const token = (this.#tokens += 1);
+    const name = this.#pick(['answer', 'answer', 'refuse', 'ignore', 'hang-up']);
+    const options = { timeoutMs: 300, keepMs: 3000, ifOffline: this.#pick(['fail', 'keep'] as const) };
+    const before = this.#live(device);
+    let wasKept = false;
+    let outcome: unknown;
+    this.#open.set(token, node);
+    try {
+      const first = await node.devices.command(device, name, token, options);
+      wasKept = first.status === 'kept';
+      outcome = first.status === 'kept' ? await node.devices.result(device, first.id) : first;
+    } catch (error) {
+      outcome = readField(error, 'details') ?? { reason: errorText(error) };
+    }
+    this.#open.delete(token);
+    if (!this.#up.has(node)) return;
+    const result = String(readField(outcome, 'reason') ?? readField(outcome, 'status'));
+    const wasConnected = before.length === 1 && this.#live(device)[0] === before[0];
+    addCount(this.#counts, `${wasKept ? 'kept' : 'command'} ${result}`);
+    this.#ended.push({
+      name,
+      token,
+      result,
+      output: readField(outcome, 'output'),
+      wasKept,
+      wasConnected,
+      wasCalm: this.#wasCalm,
+      wasSplit: this.#wasSplit,
+      isStrict: this.#options.copies !== undefined,
+    });
+  }
+
+  /** Gives the cluster a minute to agree with the truth. */
+  async #awaitTruth(): Promise<string[]> {
+    for (let second = 0; ; second += 1) {
+      await this.#cluster.pass(1000);
+      const connected = new Set([steady, ...deviceNames].filter((name) => this.#live(name).length > 0));
+      const faults = [...this.#seen].flatMap(([node, seen]) =>
+        findWatchFaults(seen, connected)
+          .filter((fault) => this.#up.has(node) || fault.includes('twice'))
+          .map((fault) => `at ${node.name}: ${fault}`),
+      );
+      for (const [token, node] of this.#open) if (this.#up.has(node)) faults.push(`command ${token} has no result`);
+      if (faults.length === 0) faults.push(...(await this.#findRecordFaults()));
+      if (faults.length === 0 || second === 60) return faults;
+    }
+  }
+
+  async #findRecordFaults(): Promise<readonly string[]> {
+    const { devices } = this.#pick([...this.#up]);
+    const listed = devices.list({ state: 'online' }).then((page) => page.devices, errorText);
+    const online = await this.#cluster.settle(listed);
+    const connections = [...deviceNames, steady].flatMap((device) =>
+      this.#live(device).map(({ node }) => ({ device, node: node.name })),
+    );
+    return typeof online === 'string'
+      ? [`the records cannot be listed: ${online}`]
+      : findRecordFaults(online, connections);
+  }
+
+  #live(name: string): readonly SimDevice[] {
+    return this.#connections.filter(
+      ({ clientId, end, node }) => clientId === name && end === undefined && this.#up.has(node),
+    );
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return pickRandom(this.#random, items);
+  }
+}

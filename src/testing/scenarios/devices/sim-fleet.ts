@@ -1,0 +1,163 @@
+import { must } from '../../../base/assert.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { DeviceGateway } from '../../../features/devices/gateway/device-gateway.js';
+import { JsonProtocol } from '../../../features/devices/gateway/json-protocol.js';
+import { answersOf } from '../../../features/devices/gateway/node-answers.js';
+import { SessionTable } from '../../../features/devices/session/session-table.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import { productsOf } from '../../../features/devices/api/node-products.js';
+import { loadDevices } from '../../../features/devices/api/directory.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type {
+  ClientEnd,
+  DeviceClient,
+  DeviceClientHandlers,
+  DeviceProtocol,
+  NetworkComponent,
+  TransportMessage,
+} from '../../../features/devices/api/device.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
+import type { SimCluster } from '../../sim-cluster.js';
+
+/** The JSON protocol, in which the property `ts` of a report is its time. */
+export function createTimedProtocol(): DeviceProtocol {
+  const json = new JsonProtocol();
+  return {
+    name: json.name,
+    findCommandTarget: (filter) => json.findCommandTarget(filter),
+    encode: (device, command) => json.encode(device, command),
+    decode: (message, client) => {
+      const decoded = json.decode(message, client);
+      if (!('properties' in decoded)) return decoded;
+      const { ts, ...properties } = decoded.properties;
+      return typeof ts === 'number' ? { ...decoded, properties, timeMs: ts } : decoded;
+    },
+  };
+}
+
+/** Gateways on simulated nodes, and devices that connect to them without a network. */
+export class SimFleet {
+  readonly cluster: SimCluster;
+  /** The input of each command that reached a device. */
+  readonly received: unknown[] = [];
+  readonly #protocol: DeviceProtocol;
+  readonly #accepts = new Map<string, (client: DeviceClient) => void>();
+
+  constructor(cluster: SimCluster, protocol: DeviceProtocol = new JsonProtocol()) {
+    this.cluster = cluster;
+    this.#protocol = protocol;
+  }
+
+  /** Starts a node with a gateway. */
+  async start(name: string, options: NodeOptions = {}): Promise<void> {
+    await this.open(await this.cluster.start(name, options));
+  }
+
+  /** The steps of `createGateway`, which loads its modules in real time and so cannot run in a simulation. */
+  async open(node: ClusterNode, isShared = false): Promise<void> {
+    const devices = await loadDevices(node);
+    const { clock, random, logger } = node.parts;
+    const component: NetworkComponent = {
+      kind: 'simulated',
+      isShared,
+      local: { host: node.name, port: 1 },
+      start: async (accept) => void this.#accepts.set(node.name, accept),
+      stop: () => Promise.resolve(),
+    };
+    const gateway = new DeviceGateway({
+      bus: node.bus,
+      durablePublisher: durablePublisherOf(node),
+      clock,
+      random,
+      logger,
+      host: devices.host,
+      ...answersOf(node, devices),
+      products: productsOf(node),
+      component,
+      protocol: this.#protocol,
+      sessions: new SessionTable(),
+    });
+    node.parts.onStop('gateway', () => gateway.stop());
+    await gateway.start();
+  }
+
+  /** Connects `product/id`. It has sent nothing yet. */
+  connect(node: string, name: string): SimDevice {
+    const device = new SimDevice(this, this.cluster.node(node), name);
+    this.accept(node, device);
+    return device;
+  }
+
+  /** Gives a client to the gateway of a node. */
+  accept(node: string, client: DeviceClient): void {
+    must(this.#accepts.get(node), `a gateway on ${node}`)(client);
+  }
+}
+
+/** One connection of a device. It answers a command with its input, except for the commands `refuse`, `ignore` and `hang-up`. */
+export class SimDevice implements DeviceClient {
+  readonly clientId: string;
+  readonly remote = '10.0.0.1:1';
+  readonly user = undefined;
+  readonly node: ClusterNode;
+  end: ClientEnd | undefined;
+  readonly #fleet: SimFleet;
+  #handlers: DeviceClientHandlers | undefined;
+  #isSubscribed = false;
+
+  constructor(fleet: SimFleet, node: ClusterNode, name: string) {
+    this.#fleet = fleet;
+    this.node = node;
+    this.clientId = name;
+  }
+
+  allows(): boolean {
+    return true;
+  }
+
+  listen(handlers: DeviceClientHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  subscribe(): this {
+    this.#isSubscribed = true;
+    this.#handlers?.onSubscribe(`${this.clientId}/command/+`);
+    return this;
+  }
+
+  say(kind: string, value: unknown): this {
+    const payload = textToBytes(JSON.stringify(value));
+    if (this.end === undefined) {
+      void this.#handlers?.onMessage({ topic: `${this.clientId}/${kind}`, payload, qos: 0, headers: {} });
+    }
+    return this;
+  }
+
+  /** Sends a report at QoS 1, and says whether it is acknowledged. */
+  async report(value: unknown): Promise<boolean> {
+    const message = { topic: `${this.clientId}/report`, payload: textToBytes(JSON.stringify(value)), headers: {} };
+    const outcome = this.end === undefined ? await this.#handlers?.onMessage({ ...message, qos: 1 }) : undefined;
+    return outcome === 'taken' || outcome === 'no-subscribers';
+  }
+
+  async send({ topic, payload }: TransportMessage): Promise<void> {
+    if (!this.#isSubscribed) throw new ClusterError('unavailable', 'the device has not subscribed');
+    const command: unknown = JSON.parse(bytesToText(payload));
+    const input = readField(command, 'input');
+    const { clock } = this.node.parts;
+    this.#fleet.received.push(input);
+    clock.setTimer(after(clock.now(), 20), () => {
+      if (topic.endsWith('/hang-up')) this.close('lost');
+      if (topic.endsWith('/ignore')) return;
+      this.say('reply', { id: readField(command, 'id'), [topic.endsWith('/refuse') ? 'error' : 'output']: input });
+    });
+  }
+
+  close(end: ClientEnd): void {
+    if (this.end !== undefined) return;
+    this.end = end;
+    this.#handlers?.onClosed(end);
+  }
+}

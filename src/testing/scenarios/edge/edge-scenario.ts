@@ -1,0 +1,176 @@
+import { pickRandom } from '../../../base/random.js';
+import { soundDisk } from '../../sim-disk.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
+import { EdgeChecker } from './edge-checker.js';
+import { ChaosRun } from '../../chaos-run.js';
+
+/** Edges that record while hub, edges and network fail. In the end the hub must have every acknowledged record once, in order. */
+export const edgeScenario: SimScenario = {
+  name: 'edge',
+  summary:
+    'edges and their hub: kills, power failures, partitions, losses, clock jumps, full disks, restores; then every acknowledged record once, in order',
+  run: (seed) => new EdgeRun(seed).run(),
+};
+
+const edges = ['e1', 'e2'] as const;
+const hubs = ['h1', 'h2'] as const;
+const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true }, { events: 5 }, { ageMs: 1000 }];
+const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
+const diskFaults = ['backups', 'restores', 'fullDisks'] as const;
+const chaosSteps = 12;
+/** Longest time after the faults until the hub has everything. */
+const calmMaxMs = 180_000;
+
+class EdgeRun {
+  readonly #run: ChaosRun;
+  readonly #checkers = new Map<string, EdgeChecker>(edges.map((name) => [name, new EdgeChecker(name)]));
+  readonly #retention: StreamRetention;
+  /** By machine: puts its last backup on its disk. */
+  readonly #restorers = new Map<string, () => void>();
+  #isStopping = false;
+
+  constructor(seed: number) {
+    this.#retention = retentions[seed % retentions.length] ?? {};
+    this.#run = new ChaosRun(seed, [...hubs, ...edges], ['appended', ...strikes, ...diskFaults]);
+  }
+
+  async run(): Promise<SimOutcome> {
+    for (const name of [...hubs, ...edges]) await this.#start(name);
+    // The first backups have the streams already, so that a restore keeps the ids of their logs.
+    for (const edge of edges) this.#append(edge, 1);
+    await this.#run.cluster.pass(100);
+    for (const name of [...hubs, ...edges]) this.#backUp(name);
+    for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
+    for (const name of [...hubs, ...edges]) this.#makeSpace(name);
+    await this.#run.heal((name) => this.#start(name));
+    this.#run.faults.push(...(await this.#run.untilRight(2000, calmMaxMs, () => this.#judge())));
+    this.#isStopping = true;
+    await this.#run.stopAll();
+    const acknowledged = [...this.#checkers.values()].reduce((sum, checker) => sum + checker.acknowledged, 0);
+    return this.#run.outcome({ acknowledged });
+  }
+
+  async #start(name: string): Promise<void> {
+    const isHub = name.startsWith('h');
+    this.#makeSpace(name);
+    await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, isHub ? hubOptions : edgeOptions(name)));
+    if (name === 'h1') await this.#run.attempt('the stream of the hub', this.#defineAll());
+  }
+
+  async #defineAll(): Promise<void> {
+    const sources = [{ edge: '*', stream: 'readings' }];
+    const stream = await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
+    this.#follow(stream).catch((error: unknown) => {
+      if (!this.#isStopping) this.#run.faults.push(`following the hub: ${String(error)}`);
+    });
+  }
+
+  async #follow(stream: EventStream): Promise<void> {
+    for await (const event of stream.read({ onGap: () => undefined })) {
+      for (const checker of this.#checkers.values()) checker.sawAtHub(event);
+    }
+  }
+
+  async #disturb(): Promise<void> {
+    const { cluster, random } = this.#run;
+    for (const edge of edges) this.#append(edge, random.below(12));
+    // The fault comes while records are on their way.
+    await cluster.pass(random.below(80) / 10);
+    const name = pickRandom(random, [...hubs, ...edges]);
+    const kind = pickRandom(random, ['start', 'start', 'restores', ...strikes, ...diskFaults] as const);
+    if (kind === 'backups') this.#backUp(name);
+    else if (kind === 'restores') await this.#restore(name);
+    else if (kind === 'fullDisks') this.#fill(name);
+    else if (kind !== 'start') this.#run.strike(kind, name);
+    else if (!cluster.running.includes(name)) await this.#start(name);
+    await cluster.pass(random.below(random.below(6) === 0 ? 12_000 : 1000));
+  }
+
+  #backUp(name: string): void {
+    const disk = this.#run.cluster.disk(name);
+    const backup = disk.backUp();
+    const abandon = this.#checkers.get(name)?.backUp();
+    const forgets = name === 'h1' ? Array.from(this.#checkers.values(), (checker) => checker.backUpHub()) : [];
+    this.#run.count('backups');
+    this.#restorers.set(name, () => {
+      disk.restore(backup);
+      abandon?.();
+      for (const forget of forgets) forget();
+    });
+  }
+
+  async #restore(name: string): Promise<void> {
+    const { cluster } = this.#run;
+    // A restored hub gets again only what the edges have kept.
+    if (!this.#checkers.has(name) && Object.keys(this.#retention).length > 0) return;
+    this.#run.count('restores');
+    if (cluster.running.includes(name)) cluster.kill(name, 'reset');
+    this.#restorers.get(name)?.();
+    await this.#start(name);
+  }
+
+  #fill(name: string): void {
+    if (this.#checkers.has(name) && this.#whenFull !== 'refuse') return;
+    this.#run.count('fullDisks');
+    const { faults, names } = this.#run.cluster.disk(name);
+    faults.totalBytes = names.usedBytes + this.#run.random.below(300);
+  }
+
+  #makeSpace(name: string): void {
+    this.#run.cluster.disk(name).faults.totalBytes = soundDisk().totalBytes;
+  }
+
+  /** `drop-oldest` may delete what the hub has not. With `refuse`, a limit of events would refuse most records. */
+  get #whenFull(): 'refuse' | 'drop-oldest' {
+    return this.#retention.events === undefined ? 'refuse' : 'drop-oldest';
+  }
+
+  /** Appends without waiting: what happens meanwhile decides which receipts come. */
+  #append(edge: string, count: number): void {
+    const checker = this.#checkers.get(edge);
+    if (checker === undefined || !this.#run.cluster.running.includes(edge)) return;
+    const { streams } = this.#run.cluster.node(edge);
+    const appendAll = async (): Promise<void> => {
+      const stream: EventStream = await streams.define('readings', {
+        retention: this.#retention,
+        whenFull: this.#whenFull,
+      });
+      for (let index = 0; index < count; index += 1) {
+        const number = checker.next();
+        this.#run.count('appended');
+        // A refused record is one that the hub need not have.
+        void stream.append(number).then(
+          () => checker.acknowledge(number),
+          () => undefined,
+        );
+      }
+    };
+    appendAll().catch(() => undefined);
+  }
+
+  async #judge(): Promise<readonly string[]> {
+    const events = await this.#run.attempt('reading the hub', this.#readHub());
+    return [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
+  }
+
+  async #readHub(): Promise<readonly StreamEvent[]> {
+    const stream = await this.#run.cluster.node('h1').streams.open('all');
+    const events: StreamEvent[] = [];
+    for await (const event of stream.read({ untilNow: true, onGap: () => undefined })) events.push(event);
+    return events;
+  }
+}
+
+const keyOf = (edge: string): string => `the secret key of ${edge}`;
+const hubOptions: NodeOptions = {
+  data: 'data',
+  seeds: hubs.map((name) => `${name}:7700`),
+  accounts: Object.fromEntries(edges.map((name) => [name, keyOf(name)])),
+};
+
+function edgeOptions(name: string): NodeOptions {
+  const hub = hubs.map((one) => `${one}:7700`);
+  return { data: 'data', label: name, seeds: [], edge: { hub, key: keyOf(name) } };
+}

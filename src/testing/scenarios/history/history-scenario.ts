@@ -1,0 +1,221 @@
+import { readField } from '../../../base/errors.js';
+import { pickRandom } from '../../../base/random.js';
+import { every } from '../../../base/time/every.js';
+import { soundDisk } from '../../sim-disk.js';
+import { ChaosRun } from '../../chaos-run.js';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
+import { withCopies } from '../../sim-cluster.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
+import type { HistoryPoint } from '../../../features/history/api.js';
+import { dayMs } from '../../../features/history/embedded/machine/manifest.js';
+import type { HistoryStore } from '../../../features/history/history-store.js';
+import { findHistoryFaults, type SeenHistory } from './history-checker.js';
+import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
+
+/** Late and repeated readings, while the leader of an embedded history fails in the middle of its work. */
+export const historyScenario: SimScenario = {
+  name: 'history',
+  weight: 25,
+  summary:
+    'an embedded history on one node or with copies, at times with partitions, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its free space during compaction: each acknowledged reading counts once',
+  run: (seed) => new HistoryRun(seed).run(),
+};
+
+const aloneFaults = ['kills', 'powerFailures', 'fullDisks'] as const;
+const clusterFaults = [...aloneFaults, 'partitions', 'pauses', 'stops', ...grayFailures] as const;
+const steps = 4;
+const devices = ['pump/1', 'pump/2', 'pump/3', 'valve/1', 'valve/2'];
+
+interface Reading {
+  readonly device: string;
+  readonly timeMs: number;
+  readonly n: number;
+  isAcknowledged: boolean;
+}
+
+class HistoryRun {
+  readonly #run: ChaosRun;
+  readonly #names: readonly string[];
+  readonly #stores = new Map<string, Required<HistoryStore>>();
+  readonly #counts = new Map<string, SimHistoryCounts>();
+  readonly #sent: Reading[] = [];
+  readonly #removed = new Set<string>();
+  readonly #startMs: number;
+  readonly #partitions: number;
+  #isSending = true;
+
+  constructor(seed: number) {
+    this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
+    this.#partitions = [4, 9].includes(seed % 50) ? 3 : 1;
+    this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
+    this.#run.cluster.doubtsJumps = true;
+    this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster, random } = this.#run;
+    await this.#run.attempt('the start', Promise.all(this.#names.map((name) => this.#start(name))));
+    every(cluster.network.machine('clients').clock, 250, () => this.#send());
+    for (let step = 0; step < steps && this.#run.faults.length === 0; step += 1) {
+      await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
+      const leader = await this.#findWorkingLeader();
+      const repairClock = random.below(2) === 0 ? this.#run.jumpClock(leader) : undefined;
+      await this.#disturb(pickRandom(random, this.#names.length === 1 ? aloneFaults : clusterFaults), leader);
+      repairClock?.();
+      await this.#judge(false);
+    }
+    if (this.#names.length > 1) {
+      this.#run.count('lostNodes');
+      const leader = await this.#findWorkingLeader();
+      cluster.kill(leader, 'silent');
+      this.#stores.delete(leader);
+      await cluster.pass(8000);
+    }
+    this.#isSending = false;
+    await cluster.pass(5000);
+    await this.#judge(true);
+    await this.#run.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
+    await this.#judge(true);
+    const acknowledged = this.#sent.filter(({ isAcknowledged }) => isAcknowledged).length;
+    if (acknowledged < this.#sent.length / 10) this.#run.faults.push(`only ${acknowledged} readings were acknowledged`);
+    return this.#run.outcome({ sent: this.#sent.length, acknowledged });
+  }
+
+  async #start(name: string): Promise<void> {
+    const counts = new SimHistoryCounts();
+    this.#counts.set(name, counts);
+    const options = this.#names.length === 1 ? { data: '/data' } : withCopies(this.#names);
+    const node = await this.#run.cluster.start(name, { ...options, metrics: counts });
+    this.#stores.set(name, (await runSimPartitions(node, this.#partitions)).store);
+  }
+
+  #anyStore(): Required<HistoryStore> {
+    return pickRandom(this.#run.random, [...this.#stores.values()]);
+  }
+
+  /** Sends without waiting: what happens meanwhile decides what is acknowledged. */
+  #send(): void {
+    if (!this.#isSending || this.#stores.size === 0) return;
+    const { random } = this.#run;
+    const readings = Array.from({ length: 6 }, () => this.#create(pickRandom(random, devices)));
+    const repeated = pickRandom(random, this.#sent);
+    if (devices.includes(repeated.device)) readings.push(repeated);
+    this.#write(readings).catch(() => this.#run.count('refused'));
+  }
+
+  /** Its number makes its time unique. */
+  #create(device: string): Reading {
+    const n = this.#sent.length + 1;
+    const reading = {
+      device,
+      timeMs: this.#startMs + this.#run.random.below(4400) * 100_000 + n,
+      n,
+      isAcknowledged: false,
+    };
+    this.#sent.push(reading);
+    return reading;
+  }
+
+  async #write(readings: readonly Reading[]): Promise<void> {
+    await this.#anyStore().write(
+      readings.map(({ device, timeMs, n }) => ({ device, timeMs, properties: { n } })),
+      neverCancelled,
+    );
+    for (const reading of readings) reading.isAcknowledged = true;
+  }
+
+  async #writeAndRemove(device: string): Promise<void> {
+    await this.#write(Array.from({ length: 20 }, () => this.#create(device)));
+    await this.#write(Array.from({ length: 20 }, () => this.#create('pump/1')));
+    await this.#anyStore().remove(device, neverCancelled);
+    this.#removed.add(device);
+  }
+
+  /** Returns a node in the moment after it has begun to write a page. */
+  async #findWorkingLeader(): Promise<string> {
+    const { cluster, random } = this.#run;
+    await cluster.pass(1000 + random.below(3000));
+    if (random.below(2) === 0) {
+      this.#anyStore()
+        .compact(neverCancelled)
+        .catch(() => this.#run.count('brokenCompactions'));
+    }
+    const writtenOf = (name: string): number => this.#counts.get(name)?.of('written_bytes_total') ?? 0;
+    const goals = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
+    const find = (): string | undefined => cluster.running.find((name) => writtenOf(name) > (goals.get(name) ?? 0));
+    if (!(await cluster.simulator.runUntil(() => find() !== undefined, 120_000))) {
+      this.#run.faults.push('no leader writes pages');
+    }
+    await cluster.pass(random.below(50) / 10);
+    return find() ?? 'a';
+  }
+
+  async #disturb(kind: (typeof clusterFaults)[number], name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    const awayMs = pickRandom(random, [1000, 12_000]);
+    const disk = cluster.disk(name);
+    if (kind === 'slowDisk' || kind === 'flapping') return this.#degrade(kind, name);
+    if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#run.count(kind);
+    if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
+    else if (kind === 'pauses') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind === 'stops') await this.#run.attempt(`the stop of ${name}`, cluster.stop(name));
+    else this.#run.strike(kind, name);
+    for (const missing of this.#run.missing) this.#stores.delete(missing);
+    await cluster.pass(awayMs);
+    disk.faults.totalBytes = soundDisk().totalBytes;
+    await this.#run.heal((missing) => this.#run.attempt(`the start of ${missing}`, this.#start(missing)));
+    await cluster.pass(kind === 'fullDisks' ? 12_000 : 6000);
+  }
+
+  async #degrade(kind: GrayFailure, name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    this.#run.count(kind);
+    const repair = beginGrayFailure(cluster, name, kind, random);
+    await cluster.pass(5000 + random.below(15_000));
+    repair();
+    await cluster.pass(6000);
+  }
+
+  async #judge(isQuiet: boolean): Promise<void> {
+    const acknowledged = new Set(this.#sent.filter(({ isAcknowledged }) => isAcknowledged));
+    const seen = await this.#run.attempt('a question', this.#ask(isQuiet));
+    if (seen === undefined) return;
+    this.#run.count('answers');
+    const sent = this.#sent.map((reading) => ({ ...reading, isAcknowledged: acknowledged.has(reading) }));
+    this.#run.faults.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
+  }
+
+  /** Soon after a fault, the leader may still move or be behind. The answer must say so then. */
+  async #ask(isQuiet: boolean): Promise<SeenHistory | undefined> {
+    const store = this.#anyStore();
+    const askedMs = this.#run.cluster.simulator.wallMs();
+    const range = { fromMs: this.#startMs, toMs: this.#startMs + 6 * dayMs };
+    const selection = { ...range, devices: [...this.#removed, ...devices].toSorted(), properties: undefined };
+    const seen = {
+      points: [] as HistoryPoint[],
+      totals: new Map<string, { count: number; sum: number }>(),
+      devices: [] as string[],
+    };
+    try {
+      const { completeUntilMs, notes = [] } = await store.catchUp(range, neverCancelled);
+      this.#run.faults.push(...notes.filter((note) => note.includes('was lost')));
+      if (completeUntilMs < askedMs && !isQuiet) return undefined;
+      for await (const points of store.readPoints(selection, neverCancelled)) seen.points.push(...points);
+      for await (const names of store.listDevices(undefined, neverCancelled)) seen.devices.push(...names);
+      const query = { ...selection, startsMs: [range.fromMs], aggregates: ['count', 'sum'] as const };
+      for await (const batch of store.summarize(query, neverCancelled)) {
+        for (const {
+          device,
+          summaries: [total],
+        } of batch) {
+          if (total !== undefined) seen.totals.set(device, total);
+        }
+      }
+    } catch (error) {
+      const reason = readField(error, 'code') === 'deadline-exceeded' ? readField(error, 'cause') : error;
+      if (isQuiet || readField(reason, 'code') !== 'unavailable') throw error;
+      return undefined;
+    }
+    return seen;
+  }
+}

@@ -1,0 +1,84 @@
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
+import { hostOf } from '../../../host/host-of.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { Counter, Gauge, Histogram, Metrics } from '../../../io/metrics/api.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import type { EmbeddedSettings } from '../../../features/history/embedded/embedded-settings.js';
+import { dayMs } from '../../../features/history/embedded/machine/manifest.js';
+import { runEmbeddedStore, type RunningEmbeddedStore } from '../../../features/history/embedded/run-embedded-store.js';
+import { type RunningPartitions, runPartitions } from '../../../features/history/embedded/run-partitions.js';
+import type { StoreSizes } from '../../../features/history/embedded/store-sizes.js';
+import { HistoryIntake } from '../../../features/history/intake/history-intake.js';
+import { historyTopics } from '../../../features/history/intake/history-topics.js';
+import { usualInboxBytes } from '../../../features/history/options.js';
+
+/** With these, some hundred reports cause flushes, merges and moves. */
+export const smallSizes: StoreSizes = {
+  freshBytes: 8000,
+  cacheBytes: 20_000,
+  namesBytes: 100_000_000,
+  pageBytes: 200,
+  tablePages: 6,
+  slackBytes: 2000,
+};
+
+/** A token that nobody cancels. */
+export const neverCancelled: CancelToken = new CancelSource();
+
+/** Runs the embedded history `test` for all devices on a node. An event that it cannot store is a fault of the test. */
+export function runSimHistory(
+  node: Pick<HostNode, 'parts'>,
+  settings: Partial<EmbeddedSettings> = {},
+): Promise<RunningEmbeddedStore> {
+  return runEmbeddedStore(hostOf(node), toSettings(settings));
+}
+
+/** Like `runSimHistory`, with a number of partitions. */
+export function runSimPartitions(
+  node: Pick<HostNode, 'parts'>,
+  count: number,
+  settings: Partial<EmbeddedSettings> = {},
+): Promise<RunningPartitions> {
+  return runPartitions(hostOf(node), toSettings(settings), count);
+}
+
+function toSettings(settings: Partial<EmbeddedSettings>): EmbeddedSettings {
+  const intake = new HistoryIntake({
+    tenant: undefined,
+    onDrop: (topic, _count, why) => {
+      throw new Error(`${topic}: ${why}`);
+    },
+  });
+  return {
+    name: 'test',
+    topics: historyTopics({}),
+    keepMs: 30 * dayMs,
+    keepSummariesMs: 730 * dayMs,
+    inboxBytesMax: usualInboxBytes,
+    take: intake.take.bind(intake),
+    sizes: smallSizes,
+    ...settings,
+  };
+}
+
+/** The metrics of a simulated node, of which a test reads those of its history. */
+export class SimHistoryCounts implements Metrics {
+  readonly #values = new Map<string, number>();
+
+  /** `name` is without `scalebus_history_`. */
+  of(name: string): number {
+    return this.#values.get(`scalebus_history_${name}`) ?? 0;
+  }
+
+  counter(name: string): Counter {
+    return { add: (count = 1) => void this.#values.set(name, (this.#values.get(name) ?? 0) + count) };
+  }
+
+  gauge(name: string): Gauge {
+    return { set: (value) => void this.#values.set(name, value) };
+  }
+
+  histogram(name: string, help: string): Histogram {
+    return noMetrics.histogram(name, help);
+  }
+}

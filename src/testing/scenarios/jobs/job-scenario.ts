@@ -1,0 +1,149 @@
+import { ClusterError } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
+import { repeat } from '../../../state/registry/client/waiting.js';
+import type { DefinedJob, JobRun } from '../../../features/jobs/api.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { RegistryBackend, RegistryContext } from '../../../state/registry/api/registry-backend.js';
+import { SimCluster } from '../../sim-cluster.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import type { Simulator } from '../../simulator.js';
+import { MemoryRegistry } from '../../memory-registry.js';
+import { JobPaths } from '../../../features/jobs/job-records.js';
+import { JobChecker } from './job-checker.js';
+
+/** Three workers on a registry that delays commits and loses their answers. With an odd seed they have data folders, so the runs move to a stream. */
+export const jobScenario: SimScenario = {
+  name: 'jobs',
+  summary:
+    'jobs in the registry and in a stream, under kills, pauses, partitions and lost answers: one holder, growing tokens, no early run, each run ends once',
+  weight: 3,
+  run: (seed) => new JobStory(seed).run(),
+};
+
+const sessionMs = 2000;
+const patienceMs = 60_000;
+const names = ['a', 'b', 'c'];
+const faultNames = ['pause', 'cut', 'partition', 'undefine', 'stop', 'kill', 'power'] as const;
+
+class JobStory {
+  readonly #cluster: SimCluster;
+  readonly #simulator: Simulator;
+  readonly #random: Random;
+  readonly #registry: MemoryRegistry;
+  readonly #hasFolders: boolean;
+  readonly #checker = new JobChecker();
+  readonly #counts = { attempts: 0, repeated: 0, scheduled: 0, cancelled: 0, moved: 0 };
+
+  constructor(seed: number) {
+    this.#cluster = new SimCluster(seed, ['client', ...names]);
+    this.#simulator = this.#cluster.simulator;
+    this.#random = this.#simulator.random.fork('scenario');
+    this.#registry = new MemoryRegistry(this.#simulator);
+    this.#hasFolders = seed % 2 === 1;
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { faults } = this.#checker;
+    await this.#cluster.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => faults.push(String(error)));
+    return toOutcome(this.#simulator, faults, this.#counts);
+  }
+
+  async #play(): Promise<void> {
+    const { jobs, registry } = await this.#startNode('client');
+    await Promise.all(names.map((name) => this.#startNode(name)));
+    const workers = Promise.all(names.map((name) => this.#workWithFaults(name)));
+    // Its error is reported below.
+    void Promise.allSettled([workers]);
+    const ids = Array.from({ length: 40 }, () => `run-${this.#random.below(30)}`);
+    for (const id of ids) {
+      const at = this.#simulator.wallMs() + (this.#random.below(2) === 0 ? 0 : this.#random.below(5000));
+      this.#checker.delayed(id, at);
+      this.#checker.started(id, await this.#repeat(() => jobs.start('work', { id, at, priority: id.length })));
+      await this.#pass(600);
+      if (this.#random.below(5) > 0) continue;
+      const isCancelled = await this.#repeat(() => jobs.cancel('work', id));
+      this.#checker.cancelled(id, isCancelled);
+      if (isCancelled) this.#counts.cancelled += 1;
+    }
+    await workers;
+    for (const id of ids) {
+      this.#checker.ended(id, await jobs.wait('work', id, { waitMs: patienceMs }));
+    }
+    if ((await registry.get(new JobPaths('work').moved)) !== undefined) this.#counts.moved += 1;
+    // The schedule must go on too.
+    const { scheduled } = this.#counts;
+    while (this.#counts.scheduled === scheduled) await this.#pass(1000);
+  }
+
+  async #workWithFaults(name: string): Promise<void> {
+    const cluster = this.#cluster;
+    const { network } = cluster;
+    let job = await this.#define(name);
+    for (let round = 0; round < 3; round += 1) {
+      await this.#pass(8000);
+      const fault = faultNames[this.#random.below(faultNames.length)];
+      if (fault === 'pause') network.machine(name).loop.pause(1 + this.#random.below(2 * sessionMs));
+      if (fault === 'cut') this.#registry.cutOff(name);
+      if (fault === 'partition') network.faults.isolate(name);
+      if (fault === 'undefine') await job.stop();
+      if (fault === 'stop' || fault === 'undefine') await cluster.stop(name);
+      if (fault === 'kill') cluster.kill(name, 'reset');
+      if (fault === 'power') cluster.failPower(name);
+      await this.#pass(fault === 'partition' ? 20_000 : 2 * sessionMs);
+      this.#registry.reconnect(name);
+      if (fault === 'partition') network.faults.heal();
+      if (cluster.running.includes(name)) continue;
+      await this.#startNode(name);
+      job = await this.#define(name);
+    }
+  }
+
+  #define(name: string): Promise<DefinedJob> {
+    const { jobs, parts } = this.#cluster.node(name);
+    const retry = { attempts: 100, backoffMs: 200, backoffMaxMs: 1000 };
+    return jobs.define('work', { at: '*/3 * * * * *', concurrency: 2, timeoutMs: 1400, retry }, async (run) => {
+      this.#check(run);
+      void run.progress(run.attempt);
+      await sleep(parts.clock, this.#random.below(1500));
+      if (this.#random.below(10) === 0) throw new ClusterError('unavailable', 'the try fails');
+      return run.token;
+    });
+  }
+
+  #check(run: JobRun): void {
+    this.#counts.attempts += 1;
+    if (!run.id.startsWith('run-')) this.#counts.scheduled += 1;
+    if (this.#checker.attempted(run, this.#simulator.wallMs())) this.#counts.repeated += 1;
+  }
+
+  #startNode(name: string): Promise<ClusterNode> {
+    const registry = { backend: { connect: (context: RegistryContext) => this.#connect(context) }, sessionMs };
+    return this.#cluster.start(name, {
+      registry,
+      drainMs: 500,
+      ...(this.#hasFolders && name !== 'client' && { data: 'data', copies: 3 }),
+    });
+  }
+
+  #connect(context: RegistryContext): RegistryBackend {
+    const { clock } = context;
+    const backend = this.#registry.connect(context);
+    const commit: RegistryBackend['commit'] = async (given) => {
+      const result = sleep(clock, this.#random.below(50)).then(() => backend.commit(given));
+      if (this.#random.below(10) > 0) return result;
+      // The commit still happens, after its caller got the error.
+      void Promise.allSettled([result]);
+      throw new ClusterError('link-lost', 'the answer is lost');
+    };
+    return { ...backend, commit };
+  }
+
+  #repeat<T>(call: () => Promise<T>): Promise<T> {
+    return repeat(this.#simulator, new AbortController().signal, call);
+  }
+
+  #pass(maxMs: number): Promise<void> {
+    return sleep(this.#simulator, 1 + this.#random.below(maxMs));
+  }
+}

@@ -1,0 +1,171 @@
+import { addressToText } from '../../../base/address.js';
+import { must } from '../../../base/assert.js';
+import type { SwimMembershipOptions } from '../../../cluster/membership/membership-options.js';
+import { SwimMembership } from '../../../cluster/membership/swim-membership.js';
+import type { SwimMembershipDeps } from '../../../cluster/membership/swim-setup.js';
+import { MemberCatalogue } from '../../../cluster/membership/machine/catalogue.js';
+import { NodeCipher } from '../../../io/nodejs/node-cipher.js';
+import { NodeSecrets } from '../../../io/nodejs/node-secrets.js';
+import type { DatagramSocket } from '../../../io/transport/datagrams.js';
+import type { MemberEvent } from '../../../cluster/membership/api.js';
+import { SimNetwork } from '../../sim-network.js';
+import type { SimHostOptions } from '../../simulator-host.js';
+import { Simulator } from '../../simulator.js';
+
+/** Options of a simulated membership cluster. */
+export interface SimMembersOptions {
+  readonly seed: number;
+  readonly host?: SimHostOptions;
+  /** Replaces what each node gets, such as its logger or resolver. */
+  readonly deps?: Partial<SwimMembershipDeps>;
+  /** Replaces defaults for each node. */
+  readonly membership?: Partial<SwimMembershipOptions>;
+}
+
+/** One event that one node reported, and when. */
+export interface SeenEvent extends MemberEvent {
+  readonly atMs: number;
+  readonly observer: string;
+}
+
+/** A running node of the simulated cluster. */
+export interface SimMember {
+  readonly name: string;
+  readonly host: string;
+  readonly membership: SwimMembership;
+  /** Settles like `start`. */
+  readonly started: Promise<void>;
+}
+
+/**
+ * Memberships on simulated machines: the production driver, state machine and codec on one clock. Records all events
+ * of all nodes.
+ */
+export class SimMembers {
+  readonly simulator: Simulator;
+  readonly network: SimNetwork;
+  readonly events: SeenEvent[] = [];
+  readonly #options: SimMembersOptions;
+  readonly #catalogue = new MemberCatalogue();
+  /** Real implementations: nothing in the simulation depends on their random numbers. */
+  readonly #cipher = new NodeCipher();
+  readonly #secrets = new NodeSecrets();
+  readonly #running = new Map<string, SimMember & { readonly socket: DatagramSocket }>();
+  #lives = 0;
+
+  constructor(options: SimMembersOptions) {
+    this.#options = options;
+    this.simulator = new Simulator({ seed: options.seed });
+    this.network = new SimNetwork(this.simulator, options.host);
+  }
+
+  /** Nodes that run now. */
+  get running(): readonly SimMember[] {
+    return [...this.#running.values()];
+  }
+
+  /** Starts a node on a machine of its own name, or on `host`. Does not wait until it is up. */
+  async start(
+    name: string,
+    given: Partial<SwimMembershipOptions> & { readonly host?: string } = {},
+  ): Promise<SimMember> {
+    const { host = name, ...options } = given;
+    const machine = this.network.machine(host);
+    const socket = await machine.datagrams.bind({ host, port: swimPort });
+    this.#lives += 1;
+    const membership = new SwimMembership(
+      {
+        clock: machine.clock,
+        random: this.simulator.random.fork(`node ${name} life ${this.#lives}`),
+        socket,
+        catalogue: this.#catalogue,
+        cipher: this.#cipher,
+        secrets: this.#secrets,
+        ...this.#options.deps,
+      },
+      { seeds: [this.addressOf('n1')], ...this.#options.membership, ...options, name, address: this.addressOf(host) },
+    );
+    membership.listen((event) => this.events.push({ ...event, atMs: this.simulator.now(), observer: name }));
+    const started = membership.start();
+    // Tests that need the result await it.
+    started.catch(() => undefined);
+    const member = { name, host, membership, started, socket };
+    this.#running.set(host, member);
+    return member;
+  }
+
+  /** Starts `n1` to `n<count>`, and waits until they are up and agree. */
+  async startMany(count: number, given: Partial<SwimMembershipOptions> = {}): Promise<readonly SimMember[]> {
+    const members: SimMember[] = [];
+    for (let index = 1; index <= count; index += 1) members.push(await this.start(`n${index}`, given));
+    await this.until(() => this.agree(), `${count} nodes to agree`);
+    return members;
+  }
+
+  addressOf(host: string): string {
+    return addressToText({ host, port: swimPort });
+  }
+
+  /** The running node on this machine. */
+  get(host: string): SwimMembership {
+    return must(this.#running.get(host), `a node on ${host}`).membership;
+  }
+
+  /** Ends the process at once, like `kill -9`. */
+  kill(host: string, how: 'reset' | 'silent' = 'silent'): void {
+    this.#running.delete(host);
+    this.network.kill(host, how);
+  }
+
+  /** Lets a node leave, and ends its process. */
+  async leave(host: string): Promise<void> {
+    const member = must(this.#running.get(host), `a node on ${host}`);
+    this.#running.delete(host);
+    await this.simulator.settle(member.membership.leave(5000), 10_000);
+    await member.socket.close();
+  }
+
+  /** True if each running node knows exactly the running nodes, all alive. */
+  agree(): boolean {
+    const { running } = this;
+    const views = running.map(({ membership }) => membership.swim.view);
+    // It is asked at each simulated moment, so the look at each pair comes last.
+    if (views.some((view) => view.liveCount !== running.length || view.suspectCount > 0)) return false;
+    if (new Set(views.map((view) => view.tableHash)).size > 1) return false;
+    return views.every((view) => running.every(({ name }) => view.findMember(name) !== undefined));
+  }
+
+  /** Lets simulated time pass. */
+  async run(durationMs: number): Promise<void> {
+    await this.simulator.runAsync(durationMs);
+  }
+
+  /**
+   * Lets simulated time pass until the condition is true, and returns that time. Throws, with the seed, if it takes
+   * too long.
+   */
+  async until(condition: () => boolean, what: string, maxMs = 60_000): Promise<number> {
+    const from = this.simulator.now();
+    if (await this.simulator.runUntil(condition, maxMs)) return this.simulator.now() - from;
+    const views = this.running.map(({ name, membership }) => `${name}: ${describeView(membership)}`);
+    throw new Error(`sim seed ${this.#options.seed}: waited ${maxMs} ms for ${what}\n${views.slice(0, 20).join('\n')}`);
+  }
+
+  /** Events of a kind about a member, as all nodes or one `observer` reported them. */
+  seen(kind: MemberEvent['kind'], subject: string, observer?: string): readonly SeenEvent[] {
+    return this.events.filter(
+      (event) =>
+        event.kind === kind && event.member.name === subject && (observer === undefined || event.observer === observer),
+    );
+  }
+}
+
+const swimPort = 7400;
+
+function describeView(membership: SwimMembership): string {
+  const { view, phase } = membership.swim;
+  const members = view
+    .members()
+    .map((member) => `${member.name}${member.status === 'alive' ? '' : `(${member.status})`}`);
+  return `${phase} ${view.liveCount} live, ${view.goneCount} gone: ${members.slice(0, 12).join(' ')}`;
+}

@@ -1,0 +1,33 @@
+import type { Member } from '../../../cluster/membership/api.js';
+
+/** What one node believes after all faults have ended. */
+export interface NodeView {
+  readonly name: string;
+  readonly members: readonly Pick<Member, 'name' | 'status'>[];
+}
+
+/** Each node must see exactly the nodes of `names` as alive. */
+export function findViewFaults(names: readonly string[], views: readonly NodeView[]): string[] {
+  return views.flatMap(({ name, members }) => {
+    const alive = members.filter(({ status }) => status === 'alive').map((member) => member.name);
+    if (isEachOnce(names, alive)) return [];
+    return `${name} sees ${members.map((member) => `${member.name} ${member.status}`).join(', ')} after healing`;
+  });
+}
+
+/** A node must know one instance of a service on each node. */
+export function findInstanceFaults(names: readonly string[], node: string, known: readonly string[]): string[] {
+  return isEachOnce(names, known) ? [] : [`${node} knows ${known.join()} as instances`];
+}
+
+/** Each node must get an event exactly once. `gotBy` has one name for each delivery. */
+export function findEventFaults(names: readonly string[], from: string, gotBy: readonly string[]): string[] {
+  return names.flatMap((name) => {
+    const times = gotBy.filter((one) => one === name).length;
+    return times === 1 ? [] : `${name} got the event of ${from} ${times} times`;
+  });
+}
+
+function isEachOnce(names: readonly string[], found: readonly string[]): boolean {
+  return found.length === names.length && names.every((name) => found.includes(name));
+}

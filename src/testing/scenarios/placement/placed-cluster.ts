@@ -1,0 +1,202 @@
+import { must } from '../../../base/assert.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import type { CallResult, OwnedCall, PlacedRole, Placement, RoleInfo } from '../../../state/placement/api.js';
+import { MemoryRegistry } from '../../memory-registry.js';
+import { SimCluster } from '../../sim-cluster.js';
+import { PlacementChecker } from './placement-checker.js';
+import { addCount } from '../../sim-scenario.js';
+
+/** What differs between the clusters of the scenario. */
+export interface ClusterKind {
+  readonly isStrict: boolean;
+  readonly copies: 2 | 3;
+  readonly isStored: boolean;
+  readonly isThrottled: boolean;
+}
+
+/** A node that has joined the role. */
+export interface PlacedNode {
+  readonly placement: Placement;
+  readonly role: PlacedRole;
+  isStopping: boolean;
+}
+
+/** The name of the role. A call is `read`, `delete`, or a number to add. Its answer is the list of the record. */
+export const roleName = 'lists';
+/** The time after which the registry ends the session of a silent node. */
+export const sessionMs = 2000;
+
+const machines = ['a', 'b', 'c', 'd', 'e'];
+const slots = 4;
+const allSlots = Array.from({ length: slots }, (_, slot) => slot);
+
+/** Whole nodes with one role, and a checker that watches them. */
+export class PlacedCluster {
+  readonly sim: SimCluster;
+  /** Nodes that start from now on define the role in this way. */
+  kind: ClusterKind;
+  readonly random: Random;
+  readonly registry: MemoryRegistry;
+  readonly checker: PlacementChecker;
+  readonly nodes: Map<string, PlacedNode> = new Map();
+  readonly counts: Record<string, number> = {};
+  /** While true, a call that fails is a fault. */
+  isGentle = false;
+  readonly #wasStrict: boolean;
+
+  constructor(seed: number, kind: ClusterKind) {
+    this.sim = new SimCluster(seed, machines);
+    this.kind = kind;
+    this.#wasStrict = kind.isStrict;
+    const { simulator } = this.sim;
+    this.random = simulator.random.fork('scenario');
+    this.registry = new MemoryRegistry(simulator);
+    this.checker = new PlacementChecker(() => simulator.now());
+  }
+
+  get names(): readonly string[] {
+    return [...this.nodes.keys()];
+  }
+
+  /** A machine without a node. */
+  get spare(): string | undefined {
+    return machines.find((name) => !this.nodes.has(name));
+  }
+
+  pick(...others: readonly string[]): string {
+    const names = this.names.filter((name) => !others.includes(name));
+    return pickRandom(this.random, names);
+  }
+
+  count(event: string): void {
+    addCount(this.counts, event);
+  }
+
+  /** Lets a random time pass. */
+  pass(maxMs: number, minMs = 0): Promise<void> {
+    return this.sim.pass(minMs + this.random.below(maxMs - minMs + 1));
+  }
+
+  async start(name: string, seeds: readonly string[] = this.names): Promise<void> {
+    await this.startMember(name, seeds);
+    await this.join(name);
+  }
+
+  /** Starts a node whose program has not defined the role yet. */
+  async startMember(name: string, seeds: readonly string[]): Promise<void> {
+    const { isStrict, isStored, isThrottled } = this.kind;
+    const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
+    if (!isStrict) this.checker.wasPlain(allSlots);
+    const starting = this.sim.start(name, {
+      seeds: [...new Set([name, ...seeds])].map((host) => `${host}:7700`),
+      ...(isStored ? { data: 'data' } : {}),
+      ...(hasRegistry ? { registry: { backend: this.registry, sessionMs } } : {}),
+      ...(isThrottled ? { transferBytesPerSecond: 1000 } : {}),
+    });
+    await this.sim.settle(starting);
+  }
+
+  async join(name: string): Promise<void> {
+    const { isStrict, copies } = this.kind;
+    const placement = await this.sim.settle(this.sim.node(name).parts.placement());
+    const role: PlacedRole = placement.join({
+      name: roleName,
+      slots,
+      copies,
+      strict: isStrict,
+      handle: (call) => this.#handle(name, role, call),
+      merge: (key, sides) => {
+        this.count('merges');
+        this.checker.merged(key, role.slotOf(key), { isStrict: role.isStrict, wantsStrict: this.kind.isStrict });
+        return textToBytes([...new Set(sides.flatMap(({ value }) => bytesToList(value)))].join());
+      },
+    });
+    this.nodes.set(name, { placement, role, isStopping: false });
+  }
+
+  async stop(name: string): Promise<void> {
+    must(this.nodes.get(name), 'a node').isStopping = true;
+    await this.sim.settle(this.sim.stop(name));
+    this.nodes.delete(name);
+  }
+
+  kill(name: string, how: 'reset' | 'silent' | 'power'): void {
+    if (how === 'power') this.sim.failPower(name);
+    else this.sim.kill(name, how);
+    this.nodes.delete(name);
+  }
+
+  /** From now until the next calm, the halves of a cluster that is not strict may differ. */
+  allowSplit(): void {
+    this.checker.isSplit = !this.kind.isStrict;
+  }
+
+  /** Waits until all nodes know each other, and each slot has its owner and its followers. Then the next failure may come. */
+  async calm(): Promise<void> {
+    // After a partition the last records are offered within a second.
+    const calmMs = this.checker.isSplit ? 1500 : 200;
+    for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < calmMs;) {
+      await this.sim.pass(100);
+      waitedMs += 100;
+      if (!this.#isCalm) sinceMs = waitedMs;
+      if (waitedMs < calmMaxMs) continue;
+      const infos = Array.from(this.nodes, ([name, { placement }]) => [name, placement.info()]);
+      throw new Error(`the cluster is not calm: ${JSON.stringify(infos)}`);
+    }
+    this.checker.isSplit = false;
+    if (this.kind.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
+  }
+
+  /** Waits until each slot has an owner and complete followers, whatever the nodes have defined. */
+  async copied(): Promise<void> {
+    const isCopied = (): boolean => {
+      const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());
+      const owned = infos.reduce((total, info) => total + info.owned, 0);
+      return owned === slots && infos.every(({ incomplete }) => incomplete === 0);
+    };
+    await this.sim.pass(50);
+    await this.sim.until(isCopied, calmMaxMs);
+  }
+
+  get #isCalm(): boolean {
+    const { size } = this.nodes;
+    const infos: RoleInfo[] = [];
+    for (const [name, { placement, role }] of this.nodes) {
+      const members = this.sim.node(name).members();
+      if (members.length !== size || members.some(({ status }) => status !== 'alive')) return false;
+      if (members.some((one) => !this.nodes.has(one.name) || one.epoch !== this.sim.node(one.name).epoch)) return false;
+      if (placement.explain(roleName, 'key').ranked.length !== size) return false;
+      if (![...role.owned()].every((slot) => role.isServing(slot))) return false;
+      if (role.isStrict !== this.kind.isStrict) return false;
+      infos.push(...placement.info());
+    }
+    const sum = (field: 'owned' | 'copies' | 'incomplete' | 'moving'): number =>
+      infos.reduce((total, info) => total + info[field], 0);
+    const copies = slots * (Math.min(size, this.kind.copies) - 1);
+    return sum('owned') === slots && sum('copies') === copies && sum('incomplete') + sum('moving') === 0;
+  }
+
+  #handle(name: string, role: PlacedRole, { key, slot, body }: OwnedCall): CallResult {
+    this.checker.served(
+      slot,
+      this.names.filter((one) => this.nodes.get(one)?.role.isServing(slot) === true),
+    );
+    if (role.isStrict) this.checker.fenced(slot, name, role.tokenOf(slot));
+    if (role.isPartial(slot)) this.count('partial');
+    const old = role.read(key) ?? new Uint8Array(0);
+    const order = bytesToText(body);
+    if (order === 'read') return { answer: old };
+    if (order === 'delete') return { answer: old, change: { value: undefined } };
+    const value = textToBytes([...bytesToList(old), order].join());
+    if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
+    return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };
+  }
+}
+
+/** The numbers of a record. */
+export function bytesToList(bytes: Uint8Array): readonly number[] {
+  return bytes.length === 0 ? [] : bytesToText(bytes).split(',').map(Number);
+}
+
+const calmMaxMs = 120_000;

@@ -1,0 +1,55 @@
+import { findRandom } from '../../../base/random.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { type ClusterKind, PlacedCluster } from './placed-cluster.js';
+import { PlacementClients } from './placement-clients.js';
+import { diskSchedules, schedules } from './placement-schedules.js';
+
+/** Whole nodes with one role. The seeds go through all schedules with all kinds of clusters; in a third of them another schedule follows. Clusters with data folders end with a bad disk. */
+export const placementScenario: SimScenario = {
+  name: 'placement',
+  summary:
+    'keys under kills, pauses, partitions, restarts, new definitions and bad disks: one owner, no confirmed change lost, no old state',
+  run,
+};
+
+async function run(seed: number): Promise<SimOutcome> {
+  const names = Object.keys(schedules);
+  const first = names[seed % names.length] ?? '';
+  const kind = chooseKind(first, Math.floor(seed / names.length));
+  const cluster = new PlacedCluster(seed, kind);
+  const { checker, random } = cluster;
+  const clients = new PlacementClients(cluster);
+  const story = [JSON.stringify(kind)];
+  try {
+    for (const name of ['a', 'b', 'c', 'd'].slice(0, findRandom(random, [2, 3, 3, 4]))) await cluster.start(name);
+    await cluster.calm();
+    clients.work();
+    const chosen = random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first];
+    if (kind.isStored && kind.isStrict && !chosen.includes('redefined')) chosen.push('restoredFolder');
+    if (kind.isStored) chosen.push(seed % 2 === 0 ? 'damagedFolder' : 'failingDisk');
+    for (const name of chosen) {
+      clients.call(8);
+      await cluster.pass(300);
+      clients.call(8);
+      await cluster.pass(3);
+      story.push(`${name} of ${cluster.names.join('')} at ${cluster.sim.simulator.now().toFixed(0)} ms`);
+      cluster.count(name);
+      await (schedules[name] ?? diskSchedules[name])?.(cluster, clients);
+      await cluster.calm();
+    }
+    await clients.readAll();
+  } catch (error) {
+    checker.fail(String(error));
+  }
+  const faults = checker.faults.length === 0 ? [] : [story.join(', '), ...checker.faults];
+  return toOutcome(cluster.sim.simulator, faults, cluster.counts);
+}
+
+function chooseKind(schedule: string, round: number): ClusterKind {
+  return {
+    isStrict: round % 3 === 1 || schedule === 'sessionLost',
+    copies: (round % 7) % 2 === 1 || schedule === 'twoFail' ? 3 : 2,
+    isStored: round % 4 === 2 || schedule === 'powerFailure',
+    isThrottled: round % 5 === 3,
+  };
+}

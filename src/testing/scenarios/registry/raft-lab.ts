@@ -1,0 +1,296 @@
+import { textToBytes } from '../../../base/text.js';
+import { after, type CancelTimer } from '../../../base/clock.js';
+import type { Random } from '../../../base/random.js';
+import {
+  defaultRaftRules,
+  type RaftEffects,
+  type RaftRules,
+  type RaftSnapshot,
+  type StoredVote,
+} from '../../../state/registry/machine/raft/raft-effects.js';
+import { type RaftEntry, type Voter, votersToBytes } from '../../../state/registry/machine/raft/raft-entry.js';
+import { RaftMachine } from '../../../state/registry/machine/raft/raft-machine.js';
+import type { RaftMessage } from '../../../state/registry/machine/raft/raft-message.js';
+import { Simulator } from '../../simulator.js';
+import { entryToText, RaftChecker } from './raft-checker.js';
+
+/** What a voter has stored. A crash keeps it, and any first part of what was on its way. */
+interface LabDisk {
+  vote: StoredVote;
+  snapshot: RaftSnapshot | undefined;
+  /** Behind the snapshot. */
+  entries: RaftEntry[];
+  waiting: { readonly store: () => void; readonly done: () => void }[];
+  isBusy: boolean;
+}
+
+/** One voter of the lab. Without a machine it is down. */
+export interface LabVoter extends Voter {
+  readonly disk: LabDisk;
+  machine: RaftMachine | undefined;
+  cancelTimer: CancelTimer | undefined;
+  /** Grows with each crash, so that notifications for an earlier process are dropped. */
+  life: number;
+  /** A paused process reads and sends nothing. */
+  isPaused: boolean;
+  missed: (() => void)[];
+  readonly applied: Map<number, string>;
+}
+
+/** Disturbances of the network, each in percent of the messages. */
+export interface LabWeather {
+  losePercent: number;
+  repeatPercent: number;
+  delayMaxMs: number;
+  diskMaxMs: number;
+}
+
+/**
+ * Voters without a registry on them: state machines, disks and a network that fail as a test wants. Its checker sees each leader and each
+ * applied entry.
+ */
+export class RaftLab {
+  readonly simulator: Simulator;
+  readonly voters: LabVoter[] = [];
+  readonly #checker = new RaftChecker();
+  readonly faults: string[] = this.#checker.faults;
+  readonly weather: LabWeather = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
+  /** Connections that are cut, as `from>to`. */
+  readonly cuts: Set<string> = new Set();
+  readonly committed: ReadonlyMap<number, string> = this.#checker.committed;
+  readonly leaders: ReadonlyMap<number, string> = this.#checker.leaders;
+  /** Ids of the reads that a majority has confirmed. */
+  readonly confirmedReads: Set<number> = new Set();
+  /** Sees each message. Returns false to drop it. */
+  filter: (from: string, to: string, message: RaftMessage) => boolean = () => true;
+  readonly #random: Random;
+  readonly #rules: RaftRules;
+
+  constructor(seed: number, count: number, rules: Partial<RaftRules> = {}) {
+    this.simulator = new Simulator({ seed });
+    this.#random = this.simulator.random.fork('lab');
+    this.#rules = { ...defaultRaftRules, ...rules };
+    for (let index = 0; index < count; index += 1) this.add(`v${index}`);
+    for (const voter of this.voters) this.start(voter);
+    const first = this.voters[0];
+    const voters = this.voters.map(({ id, address }) => ({ id, address }));
+    this.use(first, (machine) => machine.found(votersToBytes(voters), this.simulator.now()));
+  }
+
+  /** Adds a machine with an empty disk, which is not started. */
+  add(id: string): LabVoter {
+    const disk: LabDisk = {
+      vote: { term: 0, vote: '' },
+      snapshot: undefined,
+      entries: [],
+      waiting: [],
+      isBusy: false,
+    };
+    const voter: LabVoter = {
+      id,
+      address: id,
+      disk,
+      machine: undefined,
+      cancelTimer: undefined,
+      life: 0,
+      isPaused: false,
+      missed: [],
+      applied: new Map(),
+    };
+    this.voters.push(voter);
+    return voter;
+  }
+
+  /** The leader of the highest term. */
+  get leader(): LabVoter | undefined {
+    const leaders = this.voters.filter(({ machine }) => machine?.role === 'leader');
+    return leaders.toSorted((left, right) => (right.machine?.term ?? 0) - (left.machine?.term ?? 0))[0];
+  }
+
+  start(voter: LabVoter): void {
+    const { vote, snapshot, entries } = voter.disk;
+    voter.applied.clear();
+    voter.machine = new RaftMachine(
+      {
+        self: voter.id,
+        rules: this.#rules,
+        random: this.#random.fork(`${voter.id} ${voter.life}`),
+        effects: this.#effects(voter),
+      },
+      { vote, snapshot, entries: [...entries] },
+      this.simulator.now(),
+    );
+    this.#wake(voter);
+  }
+
+  /** Ends the process. What it was storing happens in part. */
+  crash(voter: LabVoter): void {
+    voter.life += 1;
+    voter.machine = undefined;
+    voter.cancelTimer?.();
+    voter.isPaused = false;
+    voter.missed = [];
+    const { waiting } = voter.disk;
+    voter.disk.waiting = [];
+    voter.disk.isBusy = false;
+    for (const { store } of waiting.slice(0, this.#random.below(waiting.length + 1))) store();
+  }
+
+  /** The process stands still. What others send waits. */
+  pause(voter: LabVoter): void {
+    voter.isPaused = true;
+  }
+
+  resume(voter: LabVoter): void {
+    const { missed } = voter;
+    voter.isPaused = false;
+    voter.missed = [];
+    for (const run of missed) run();
+  }
+
+  /** Cuts or restores all connections between two groups. `isOneWay` leaves the way back. */
+  cut(from: readonly LabVoter[], to: readonly LabVoter[], isOneWay = false): void {
+    for (const left of from) {
+      for (const right of to) {
+        this.cuts.add(`${left.id}>${right.id}`);
+        if (!isOneWay) this.cuts.add(`${right.id}>${left.id}`);
+      }
+    }
+  }
+
+  /** Calls a machine as its driver would. Does nothing while it is down. */
+  use<T>(voter: LabVoter | undefined, run: (machine: RaftMachine) => T): T | undefined {
+    if (voter?.machine === undefined) return undefined;
+    const result = run(voter.machine);
+    this.#wake(voter);
+    return result;
+  }
+
+  /** Proposes a text at the leader. Returns its index. */
+  propose(text: string, voter: LabVoter | undefined = this.leader): number | undefined {
+    const index = this.use(voter, (machine) => machine.propose(textToBytes(text)));
+    return typeof index === 'number' ? index : undefined;
+  }
+
+  /** Lets simulated time pass. */
+  run(durationMs: number): void {
+    this.simulator.run(durationMs);
+  }
+
+  /** Lets time pass until the condition holds. Returns false if that takes too long. */
+  until(condition: () => boolean, maxMs = 20_000): boolean {
+    for (let passed = 0; passed < maxMs && !condition(); passed += 10) this.run(10);
+    return condition();
+  }
+
+  /** Stores a snapshot of what a voter has applied. */
+  compact(voter: LabVoter, keptEntries = 0): void {
+    const { machine, disk } = voter;
+    if (machine === undefined || machine.commit === machine.log.start) return;
+    const { commit: index, log } = machine;
+    const snapshot = { index, term: log.termAt(index) ?? 0, voters: log.votersAt(index), data: new Uint8Array(5000) };
+    const store = (): void => {
+      const start = disk.snapshot?.index ?? 0;
+      if (index <= start) return;
+      disk.entries = disk.entries.slice(index - start);
+      disk.snapshot = snapshot;
+    };
+    this.#store(voter, store, () => this.use(voter, (one) => one.compact(snapshot, keptEntries)));
+  }
+
+  #effects(voter: LabVoter): RaftEffects {
+    const { disk } = voter;
+    const written = (): void => {
+      this.use(voter, (machine) => machine.written(this.simulator.now()));
+    };
+    return {
+      saveVote: (vote) => {
+        const store = (): void => {
+          disk.vote = vote;
+        };
+        this.#store(voter, store, () => this.use(voter, (machine) => machine.voteSaved(this.simulator.now())));
+      },
+      write: (from, entries) => {
+        const store = (): void => {
+          disk.entries.length = Math.max(0, from - 1 - (disk.snapshot?.index ?? 0));
+          disk.entries.push(...entries);
+        };
+        this.#store(voter, store, written);
+      },
+      install: (snapshot) => {
+        const store = (): void => {
+          disk.snapshot = snapshot;
+          disk.entries = [];
+        };
+        this.#store(voter, store, written);
+      },
+      send: (to, message) => this.#send(voter, to, message),
+      apply: (index, entry) => this.#apply(voter, index, entry),
+      readReady: (id) => void this.confirmedReads.add(id),
+      changed: () => this.#checkLeader(voter),
+    };
+  }
+
+  #store(voter: LabVoter, store: () => void, done: () => void): void {
+    voter.disk.waiting.push({ store, done });
+    if (!voter.disk.isBusy) this.#runDisk(voter);
+  }
+
+  #runDisk(voter: LabVoter): void {
+    const { disk, life } = voter;
+    disk.isBusy = disk.waiting.length > 0;
+    if (!disk.isBusy) return;
+    const delayMs = (this.#random.below(100) / 100) * this.weather.diskMaxMs;
+    this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
+      if (voter.life !== life) return;
+      const work = disk.waiting.shift();
+      work?.store();
+      this.#runDisk(voter);
+      if (work !== undefined) this.#deliver(voter, work.done);
+    });
+  }
+
+  #send(from: LabVoter, to: string, message: RaftMessage): void {
+    if (message.kind === 'vote-answer' && message.isGranted && !message.isPreVote) {
+      this.#checker.votes(from.id, { term: message.term, vote: to }, from.disk.vote);
+    }
+    const target = this.voters.find(({ id }) => id === to);
+    if (target === undefined || !this.filter(from.id, to, message)) return;
+    const { losePercent, repeatPercent, delayMaxMs } = this.weather;
+    const copies = this.#random.below(100) < repeatPercent ? 2 : 1;
+    for (let copy = 0; copy < copies; copy += 1) {
+      if (this.#random.below(100) < losePercent) continue;
+      const delayMs = (this.#random.below(1000) / 1000) * delayMaxMs * (copy * 20 + 1);
+      this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
+        if (this.cuts.has(`${from.id}>${to}`)) return;
+        this.#deliver(target, () =>
+          this.use(target, (machine) => machine.receive(from.id, message, this.simulator.now())),
+        );
+      });
+    }
+  }
+
+  #deliver(voter: LabVoter, run: () => void): void {
+    if (voter.isPaused) voter.missed.push(run);
+    else run();
+  }
+
+  #wake(voter: LabVoter): void {
+    const { machine } = voter;
+    if (machine === undefined) return;
+    voter.cancelTimer?.();
+    machine.flush(this.simulator.now());
+    voter.cancelTimer = this.simulator.setTimer(machine.wakeAt, () => {
+      this.#deliver(voter, () => this.use(voter, (one) => one.tick(this.simulator.now())));
+    });
+  }
+
+  #apply(voter: LabVoter, index: number, entry: RaftEntry): void {
+    voter.applied.set(index, entryToText(entry));
+    this.#checker.applied(voter.id, voter.machine?.term ?? 0, index, entry);
+  }
+
+  #checkLeader({ id, machine }: LabVoter): void {
+    if (machine?.role === 'leader') this.#checker.leads(id, machine.term, machine.log);
+  }
+}

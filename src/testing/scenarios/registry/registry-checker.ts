@@ -1,0 +1,82 @@
+import type { RegistryEvent, RegistryLock } from '../../../state/registry/api.js';
+import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from '../../linearizability.js';
+
+/** What the checker needs of a lock. `isHeld` is read again when the next client gets the lock. */
+export type CheckedLock = Pick<RegistryLock, 'token' | 'isHeld'>;
+
+/** Judges what the clients of a registry saw of keys, of one lock, and in their watches. Each written value is unique. */
+export class RegistryChecker {
+  readonly faults: string[] = [];
+  readonly #calls = new Map<string, HistoryCall<RegisterCall>[]>();
+  /** The revision of each value that a client or a watch has seen. */
+  readonly #revisions = new Map<string, number>();
+  readonly #guarded: { readonly revision: number; readonly token: number }[] = [];
+  #holder: CheckedLock | undefined;
+
+  get lastRevision(): number {
+    return Math.max(0, ...this.#revisions.values());
+  }
+
+  called(path: string, call: HistoryCall<RegisterCall>): void {
+    const calls = this.#calls.get(path) ?? [];
+    this.#calls.set(path, calls);
+    calls.push(call);
+  }
+
+  /** Revision 0: the write was refused. */
+  saw(value: string, revision: number): void {
+    const known = this.#revisions.get(value) ?? revision;
+    if (known !== revision) this.faults.push(`${value} has the revisions ${known} and ${revision}`);
+    this.#revisions.set(value, revision);
+  }
+
+  locked(lock: CheckedLock): void {
+    const { token } = lock;
+    if (!lock.isHeld) return;
+    if (this.#holder?.isHeld === true) this.faults.push(`tokens ${this.#holder.token} and ${token} are both held`);
+    if (token <= (this.#holder?.token ?? 0)) this.faults.push(`token ${token} is not above the one before`);
+    this.#holder = lock;
+  }
+
+  /** The registry accepted a write under the lock with this token. */
+  guarded(token: number, revision: number): void {
+    this.#guarded.push({ token, revision });
+  }
+
+  /** The registry refused a write under this lock. */
+  fenced({ token, isHeld }: CheckedLock): void {
+    if (isHeld) this.faults.push(`the registry has ended the lock with token ${token}, but isHeld is true`);
+  }
+
+  /** What went wrong, one sentence each. */
+  judge(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
+    for (const events of watches) this.#judgeWatch(events);
+    for (const [path, calls] of this.#calls) {
+      // Writes without an answer multiply the work of the search. Usually those that nobody has seen are not needed.
+      const likely = calls.filter(({ call }) => call.type !== 'write' || this.#revisions.has(call.value));
+      if (checkLinearizable(registerModel, likely) === 'legal') continue;
+      const verdict = checkLinearizable(registerModel, calls);
+      if (verdict !== 'legal') this.faults.push(`the history of ${path} is ${verdict}`);
+    }
+    const tokens = this.#guarded.toSorted((left, right) => left.revision - right.revision).map(({ token }) => token);
+    if (tokens.some((token, index) => token < (tokens[index - 1] ?? 0))) {
+      this.faults.push('a stale token was accepted');
+    }
+    return this.faults;
+  }
+
+  #judgeWatch(events: readonly RegistryEvent[]): void {
+    const written = [...this.#revisions.values()];
+    let last = 0;
+    for (const event of events) {
+      const { revision } = event;
+      const before = last;
+      last = revision;
+      const isNext = revision > before && !written.some((other) => other > before && other < revision);
+      if (event.type !== 'snapshot' && !isNext) this.faults.push(`a watch went from revision ${before} to ${revision}`);
+      for (const entry of event.type === 'snapshot' ? event.entries : event.changes) {
+        if ('value' in entry) this.saw(entry.value, entry.revision);
+      }
+    }
+  }
+}

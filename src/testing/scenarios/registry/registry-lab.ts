@@ -1,0 +1,180 @@
+import { crc32 } from 'node:zlib';
+import { sameBytes } from '../../../base/bytes.js';
+import { type Logger, silentLogger } from '../../../base/logger.js';
+import { RegistryClient } from '../../../state/registry/client/registry-client.js';
+import { EmbeddedBackend } from '../../../state/registry/embedded/embedded-backend.js';
+import { RegistryServer } from '../../../state/registry/embedded/registry-server.js';
+import type { VoterDriver } from '../../../state/registry/embedded/voter-driver.js';
+import { Concerns } from '../../../host/concerns.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { openDataFolder } from '../../../io/storage/data-folder.js';
+import { seededSecrets } from '../../sim-cluster.js';
+import { SimNetwork } from '../../sim-network.js';
+import { Simulator } from '../../simulator.js';
+import { SimFiles } from '../../sim-files.js';
+import { SimChannels } from './sim-channels.js';
+import { testClientOptions } from '../../registry-test-client.js';
+
+/** The voters and clients of production on simulated disks and machines. It leaves out gossip and links, so a run is short. */
+export class RegistryLab {
+  readonly simulator: Simulator;
+  readonly network: SimNetwork;
+  readonly channels: SimChannels;
+  /** The name of a machine is its address too. */
+  readonly firstVoters: readonly string[];
+  readonly servers: Map<string, RegistryServer> = new Map();
+  readonly faults: string[] = [];
+  /** What the voters have logged as errors. */
+  readonly errors: { readonly name: string; readonly message: string; readonly error: unknown }[] = [];
+  /** What the voters have logged as warnings. */
+  readonly warnings: string[] = [];
+  /** The leader of each term. */
+  readonly leaders: Map<number, string> = new Map();
+  /** Of all voters together. */
+  readonly concerns: Concerns;
+  readonly #snapshotBytes: number;
+  #ids = 0;
+
+  constructor(seed: number, voters: number, snapshotBytes = 4000) {
+    this.simulator = new Simulator({ seed });
+    this.network = new SimNetwork(this.simulator);
+    this.concerns = new Concerns(this.simulator);
+    this.channels = new SimChannels(this.network);
+    this.firstVoters = Array.from({ length: voters }, (_, index) => `v${index}`);
+    this.#snapshotBytes = snapshotBytes;
+  }
+
+  /** The leader of the highest term. */
+  get leader(): VoterDriver | undefined {
+    const leaders = [...this.servers.values()].flatMap(({ voter }) => (voter?.status.role === 'leader' ? voter : []));
+    return leaders.toSorted((left, right) => right.machine.term - left.machine.term)[0];
+  }
+
+  /** A voter leads, and each voter of its list runs and has the same state. */
+  get isSettled(): boolean {
+    const { leader } = this;
+    if (leader === undefined) return false;
+    const { commit, log } = leader.machine;
+    return log.voters.every(({ id, address }) => {
+      const voter = this.servers.get(address)?.voter;
+      if (voter?.machine.self !== id || voter.machine.commit !== commit) return false;
+      return sameBytes(voter.state.toSnapshot(), leader.state.toSnapshot());
+    });
+  }
+
+  async start(name: string, acceptDamage = false): Promise<void> {
+    this.network.revive(name);
+    const { clock, disk } = this.network.machine(name);
+    const random = this.simulator.random.fork(this.#createId());
+    const logger: Logger = {
+      ...silentLogger,
+      warn: (message) => void this.warnings.push(message),
+      error: (message, fields) => void this.errors.push({ name, message, error: fields?.['error'] }),
+    };
+    const secrets = seededSecrets(random.fork('storage'));
+    const storage = await openDataFolder({
+      files: new SimFiles(disk),
+      clock,
+      logger: silentLogger,
+      metrics: noMetrics,
+      secrets,
+      checksum: crc32,
+    });
+    const server = new RegistryServer(
+      {
+        nodeName: name,
+        address: name,
+        clock,
+        random,
+        logger,
+        concerns: this.concerns,
+        storage,
+        acceptDamage,
+        dial: this.channels.dialFrom(name),
+        createId: () => this.#createId(),
+        firstVoters: this.firstVoters,
+        announced: () => [],
+        snapshotBytes: this.#snapshotBytes,
+      },
+      ({ role, term, voter }) => {
+        if (role !== 'leader') return;
+        if ((this.leaders.get(term) ?? voter) !== voter) this.faults.push(`two voters led in term ${term}`);
+        this.leaders.set(term, voter);
+      },
+    );
+    await server.start();
+    this.servers.set(name, server);
+    this.channels.servers.set(name, (channel) => server.accept(channel));
+  }
+
+  /** Starts the first voters and waits until they agree. */
+  async startAll(): Promise<void> {
+    await this.settle(Promise.all(this.firstVoters.map((name) => this.start(name))));
+    await this.until(() => this.isSettled);
+  }
+
+  /** `power`: what was not synced may be lost or torn. */
+  kill(name: string, how: 'process' | 'power'): void {
+    if (how === 'power') this.network.failPower(name);
+    else this.network.kill(name, 'reset');
+    this.servers.delete(name);
+    this.channels.reset(name, true);
+  }
+
+  /** Changes one bit in the newest log of a voter that is down. Returns false if the log is shorter. */
+  damage(name: string, at: number): boolean {
+    const { names } = this.network.machine(name).disk;
+    const path = names.filePaths
+      .filter((one) => /registry-.*\.segment$/.test(one))
+      .toSorted()
+      .at(-1);
+    const byte = new Uint8Array(1);
+    if (path === undefined || names.file(path).read(byte, at) === 0) return false;
+    const file = names.file(path);
+    file.write(
+      byte.map((bits) => bits ^ 4),
+      at,
+    );
+    file.makeSafe(file.takeDirty());
+    return true;
+  }
+
+  /** A back end on the machine of this name. */
+  createBackend(name: string, timeoutMs = 5000): EmbeddedBackend {
+    const { clock } = this.network.machine(name);
+    const voters = (): readonly string[] => this.leader?.status.voters ?? this.firstVoters;
+    return new EmbeddedBackend({
+      clock,
+      dial: this.channels.dialFrom(name),
+      voters,
+      client: this.#createId(),
+      timeoutMs,
+    });
+  }
+
+  createClient(name: string, sessionMs = 10_000): RegistryClient {
+    return new RegistryClient(
+      this.createBackend(name),
+      testClientOptions(name, this.network.machine(name).clock, sessionMs),
+    );
+  }
+
+  settle<T>(promise: Promise<T>): Promise<T> {
+    return this.simulator.settle(promise, patienceMs);
+  }
+
+  /** Checks the condition every 50 ms. */
+  async until(condition: () => boolean, maxMs: number = patienceMs): Promise<void> {
+    for (let passedMs = 0; !condition(); passedMs += 50) {
+      if (passedMs >= maxMs) throw new Error(`not within ${maxMs} ms: ${String(condition)}`);
+      await this.simulator.runAsync(50);
+    }
+  }
+
+  #createId(): string {
+    this.#ids += 1;
+    return `id${this.#ids}`;
+  }
+}
+
+const patienceMs = 20_000;

@@ -1,0 +1,138 @@
+import type { Subscription } from 'rxjs/internal/Subscription';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, mayHaveRun } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
+import type { RegistryEntry } from '../../../state/registry/api/registry-backend.js';
+import type { Registry, RegistryEvent } from '../../../state/registry/api.js';
+import type { RegisterCall } from '../../linearizability.js';
+import { RegistryChecker } from './registry-checker.js';
+
+/** All that an outage may cause. */
+const outageCodes = new Set(['unavailable', 'quorum-lost', 'link-lost', 'deadline-exceeded', 'overloaded']);
+
+/** A client with the clock of its process. */
+export interface LoadClient {
+  readonly registry: Registry;
+  readonly clock: Clock;
+}
+
+const paths = ['/load/keys/a', '/load/keys/b'] as const;
+
+/** Clients that read, write, compare-and-set, lock and watch, and the judgement of what they saw. Each written value is unique. */
+export class RegistryLoad {
+  readonly counts = { reads: 0, writes: 0, conflicts: 0, unknown: 0, refused: 0, locks: 0, fenced: 0, snapshots: 0 };
+  readonly #random: Random;
+  readonly #pauseMsMax: number;
+  readonly #checker = new RegistryChecker();
+  readonly #watches: RegistryEvent[][] = [];
+  readonly #subscriptions: Subscription[] = [];
+  readonly #loops: Promise<void>[] = [];
+  #ticks = 0;
+  #isRunning = true;
+
+  constructor(random: Random, pauseMsMax: number) {
+    this.#random = random;
+    this.#pauseMsMax = pauseMsMax;
+  }
+
+  /** Says whether each watch has reached the last known write. */
+  get isWatched(): boolean {
+    const last = this.#checker.lastRevision;
+    return this.#watches.every((events) => (events.at(-1)?.revision ?? -1) >= last);
+  }
+
+  add(client: LoadClient): void {
+    const events: RegistryEvent[] = [];
+    const watching = client.registry.watch('/load/keys').subscribe({
+      next: (event) => void events.push(event),
+      error: (error: unknown) => void this.#checker.faults.push(`a watch failed: ${String(error)}`),
+    });
+    this.#watches.push(events);
+    this.#subscriptions.push(watching);
+    this.#loops.push(
+      this.#loop(client, () => this.#useKey(client.registry)),
+      this.#loop(client, () => this.#useLock(client)),
+    );
+  }
+
+  /** Ends the load, and reads each key once more. */
+  async stop(registry: Registry): Promise<void> {
+    this.#isRunning = false;
+    await Promise.all(this.#loops);
+    for (const path of paths) await this.#read(registry, path);
+  }
+
+  /** What went wrong, one sentence each. */
+  judge(): readonly string[] {
+    for (const subscription of this.#subscriptions) subscription.unsubscribe();
+    this.counts.snapshots = this.#watches.flat().filter(({ type }) => type === 'snapshot').length;
+    return this.#checker.judge(this.#watches);
+  }
+
+  async #loop({ clock }: LoadClient, step: () => Promise<void>): Promise<void> {
+    while (this.#isRunning) {
+      await step().catch((error: unknown) => {
+        const isOutage = outageCodes.has(ClusterError.from(error, 'internal').code);
+        if (!isOutage) this.#checker.faults.push(`a call failed: ${String(error)}`);
+        this.counts[mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'refused'] += 1;
+      });
+      await sleep(clock, 1 + this.#random.below(this.#pauseMsMax));
+    }
+  }
+
+  async #useKey(registry: Registry): Promise<void> {
+    const path = paths[this.#random.below(paths.length)] ?? paths[0];
+    const kind = this.#random.below(3);
+    const entry = kind === 0 ? undefined : await this.#read(registry, path);
+    if (kind === 1) return;
+    const start = this.#tick();
+    const value = `value ${start}`;
+    const expected = entry?.value ?? '';
+    const call: RegisterCall = kind === 0 ? { type: 'write', value } : { type: 'write', value, expected };
+    try {
+      this.#checker.saw(value, await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }));
+      this.#checker.called(path, { start, end: this.#tick(), call });
+      this.counts.writes += 1;
+    } catch (cause) {
+      const error = ClusterError.from(cause, 'internal');
+      if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
+      else this.#checker.saw(value, 0);
+      if (error.code !== 'conflict') throw error;
+      this.#checker.called(path, { start, end: this.#tick(), call: { type: 'refused', expected } });
+      this.counts.conflicts += 1;
+    }
+  }
+
+  async #read(registry: Registry, path: string): Promise<RegistryEntry | undefined> {
+    const start = this.#tick();
+    const entry = await registry.get(path);
+    if (entry !== undefined) this.#checker.saw(entry.value, entry.revision);
+    this.#checker.called(path, { start, end: this.#tick(), call: { type: 'read', value: entry?.value ?? '' } });
+    this.counts.reads += 1;
+    return entry;
+  }
+
+  /** Writes without asking `isHeld`, as a careless program does. */
+  async #useLock({ registry, clock }: LoadClient): Promise<void> {
+    const lock = await registry.lock('load', { waitMs: 4000 });
+    const { token } = lock;
+    this.#checker.locked(lock);
+    this.counts.locks += 1;
+    try {
+      await sleep(clock, this.#random.below(2 * this.#pauseMsMax));
+      this.#checker.guarded(token, await registry.put('/load/guarded', String(token), { lock }));
+    } catch (error) {
+      if (ClusterError.from(error, 'internal').code !== 'conflict') throw error;
+      this.#checker.fenced(lock);
+      this.counts.fenced += 1;
+    } finally {
+      await lock.release();
+    }
+  }
+
+  #tick(): number {
+    this.#ticks += 1;
+    return this.#ticks;
+  }
+}

@@ -1,0 +1,161 @@
+import { must } from '../../../base/assert.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { repeat } from '../../../state/registry/client/waiting.js';
+import { soundDisk } from '../../sim-disk.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { RegistryLab } from './registry-lab.js';
+import { RegistryLoad } from './registry-load.js';
+
+/** Clients that read, write, lock and watch while voters and clients fail. */
+export const registryScenario: SimScenario = {
+  name: 'registry',
+  summary:
+    'keys, locks and watches over kills, torn and damaged logs, pauses, one-way cuts and changes of the voters: linearizable',
+  run: (seed) => new RegistryRun(seed).run(),
+};
+
+const steps = 10;
+const clients = ['c0', 'c1'];
+
+class RegistryRun {
+  readonly #lab: RegistryLab;
+  readonly #random: Random;
+  readonly #machines: readonly string[];
+  readonly #counts: Record<string, number> = {};
+  readonly #down = new Set<string>();
+  /** A run has either a lost disk or changes of the voters: with two voters, a lost disk is a lost majority. */
+  readonly #losesDisk: boolean;
+
+  readonly #faults: Readonly<Record<string, (voter: string) => void>> = {
+    kills: (voter) => this.#kill(voter, 'process'),
+    powerFailures: (voter) => this.#kill(voter, 'power'),
+    blackouts: () => {
+      for (const voter of this.#machines) this.#kill(voter, 'power');
+      this.#heal();
+    },
+    pauses: (voter) => this.#pause(voter),
+    clientPauses: () => this.#pause(pickRandom(this.#random, clients)),
+    clockJumps: (voter) =>
+      this.#lab.network.machine(voter).loop.setWallClock(this.#random.below(7_200_000) - 3_600_000),
+    partitions: (voter) =>
+      this.#lab.network.faults.partition([voter, 'c0'], [...this.#machines.filter((name) => name !== voter), 'c1']),
+    oneWayCuts: (voter) => {
+      const isDeaf = this.#random.below(2) === 0;
+      for (const other of [...this.#machines, ...clients]) {
+        if (this.#random.below(3) > 0) this.#lab.network.faults.cut(isDeaf ? other : voter, isDeaf ? voter : other);
+      }
+    },
+    resets: (voter) => this.#lab.channels.reset(pickRandom(this.#random, [voter, ...clients]), false),
+    transfers: (voter) =>
+      void this.#lab.servers.get(voter)?.voter?.machine.transfer(this.#lab.network.machine(voter).clock.now()),
+    fullDisks: (voter) => void (this.#lab.network.machine(voter).disk.faults.totalBytes = 1),
+    failingDisks: (voter) =>
+      void Object.assign(this.#lab.network.machine(voter).disk.faults, { writeFailPercent: 50, syncFailPercent: 50 }),
+  };
+
+  constructor(seed: number) {
+    this.#lab = new RegistryLab(seed, [3, 1, 3, 5, 3][seed % 5] ?? 3);
+    this.#random = this.#lab.simulator.random.fork('run');
+    this.#losesDisk = this.#lab.firstVoters.length > 1 && this.#random.below(3) === 0;
+    this.#machines = this.#losesDisk ? this.#lab.firstVoters : [...this.#lab.firstVoters, 'spare'];
+  }
+
+  async run(): Promise<SimOutcome> {
+    const lab = this.#lab;
+    const load = new RegistryLoad(this.#random.fork('load'), 600);
+    await this.#disturb(load).catch((error: unknown) => lab.faults.push(errorText(error)));
+    for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskFault(name, error);
+    const faults = [...lab.faults, ...load.judge()];
+    const counts = { ...this.#counts, ...load.counts, terms: lab.leaders.size };
+    return toOutcome(lab.simulator, faults, counts);
+  }
+
+  async #disturb(load: RegistryLoad): Promise<void> {
+    const lab = this.#lab;
+    const random = this.#random;
+    lab.network.faults.setEverywhere({ delayMaxMs: 1 + random.below(40) });
+    for (const name of this.#machines) lab.network.machine(name).disk.faults.delayMaxMs = 1 + random.below(30);
+    if (!this.#losesDisk) this.#start('spare');
+    await lab.startAll();
+    const [reader] = clients.map((name) => {
+      const registry = lab.createClient(name, 2500);
+      load.add({ registry, clock: lab.network.machine(name).clock });
+      return registry;
+    });
+    for (let step = 0; step < steps; step += 1) {
+      await lab.simulator.runAsync(random.below(1500));
+      this.#step();
+    }
+    this.#heal();
+    // A fault of a disk shows only when the call to it has ended.
+    await lab.until(() => {
+      this.#heal();
+      return lab.leader !== undefined && lab.isSettled;
+    });
+    await lab.settle(repeat(lab.simulator, new AbortController().signal, () => load.stop(must(reader, 'a client'))));
+    await lab.until(() => load.isWatched && lab.isSettled);
+  }
+
+  #step(): void {
+    const random = this.#random;
+    const voter =
+      (random.below(2) === 0 ? this.#lab.leader?.status.node : undefined) ?? pickRandom(this.#random, this.#machines);
+    const kind = random.below(10);
+    if (kind < 3) this.#heal();
+    else if (kind >= 5) {
+      const [name, fault] = pickRandom(this.#random, Object.entries(this.#faults));
+      addCount(this.#counts, name);
+      fault(voter);
+    } else if (this.#losesDisk) this.#damage(voter);
+    else this.#changeVoters(pickRandom(this.#random, [voter, 'spare']));
+  }
+
+  #damage(voter: string): void {
+    if (this.#counts['damagedLogs'] !== undefined || !this.#lab.servers.has(voter)) return;
+    this.#kill(voter, 'process');
+    if (this.#lab.damage(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');
+  }
+
+  #changeVoters(address: string): void {
+    const backend = this.#lab.createBackend('operator', 3000);
+    const change = this.#lab.leader?.status.voters.includes(address) === true ? 'remove' : 'add';
+    void Promise.allSettled([backend.changeVoters(change, address)]).then(([{ status }]) => {
+      addCount(this.#counts, status === 'fulfilled' ? `${change}Voter` : 'failedChanges');
+      return backend.close();
+    });
+  }
+
+  #pause(name: string): void {
+    if (!this.#down.has(name)) this.#lab.network.machine(name).loop.pause(1 + this.#random.below(4000));
+  }
+
+  #kill(name: string, how: 'process' | 'power'): void {
+    this.#lab.kill(name, how);
+    this.#down.add(name);
+  }
+
+  #heal(): void {
+    const { network } = this.#lab;
+    network.faults.heal();
+    for (const name of this.#machines) {
+      const { totalBytes } = soundDisk();
+      Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
+      // After a full or failing disk, a voter must go on without a restart.
+      if (this.#down.delete(name)) this.#start(name);
+    }
+  }
+
+  #start(name: string): void {
+    this.#lab.start(name).catch((error: unknown) => {
+      this.#expectDiskFault(name, error);
+      this.#kill(name, 'power');
+    });
+  }
+
+  #expectDiskFault(name: string, error: unknown): void {
+    if (!['disk-failed', 'disk-full'].includes(ClusterError.from(error, 'internal').code)) {
+      this.#lab.faults.push(`${name}: ${errorText(error)}`);
+    }
+  }
+}

@@ -1,0 +1,90 @@
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../../../state/registry/embedded/channel.js';
+import type { SimNetwork } from '../../sim-network.js';
+
+const repeatMs = 300;
+
+interface End {
+  readonly host: string;
+  listener: ChannelListener | undefined;
+  /** What this end has sent and the other has not received yet. */
+  readonly queue: (Uint8Array | 'close')[];
+}
+
+/** Channels between simulated machines, without links below them. As with TCP, messages wait during a cut and arrive late. */
+export class SimChannels {
+  /** The processes that take channels, by machine. */
+  readonly servers: Map<string, AcceptChannel> = new Map();
+  readonly #network: SimNetwork;
+  /** Each open end with its other end. */
+  readonly #open = new Map<End, End>();
+
+  constructor(network: SimNetwork) {
+    this.#network = network;
+  }
+
+  dialFrom(host: string): DialChannel {
+    return (address, listener) => {
+      const near: End = { host, listener, queue: [] };
+      const far: End = { host: address, listener: undefined, queue: [] };
+      const channel = this.#channel(near, far);
+      far.listener = this.servers.get(address)?.(this.#channel(far, near));
+      if (far.listener === undefined) this.#send(far, near, 'close');
+      return channel;
+    };
+  }
+
+  /** Breaks all channels of a machine. What was on its way to the machine is lost, and what it has sent may still arrive. */
+  reset(host: string, isKilled: boolean): void {
+    if (isKilled) this.servers.delete(host);
+    for (const [end, other] of [...this.#open].filter(([one]) => one.host === host)) {
+      const { listener } = end;
+      this.#close(end, other);
+      if (!isKilled) this.#network.machine(host).loop.complete(() => listener?.closed());
+    }
+  }
+
+  #channel(own: End, other: End): Channel {
+    this.#open.set(own, other);
+    return {
+      send: (message) => (this.#open.has(own) ? this.#send(own, other, message) : undefined),
+      close: () => this.#close(own, other),
+    };
+  }
+
+  #close(own: End, other: End): void {
+    own.listener = undefined;
+    if (this.#open.delete(own)) this.#send(own, other, 'close');
+  }
+
+  #send(from: End, to: End, item: Uint8Array | 'close'): void {
+    if (from.queue.push(item) === 1) this.#carry(from, to);
+  }
+
+  #carry(from: End, to: End): void {
+    const { simulator, faults } = this.#network;
+    if (to.listener === undefined) return;
+    // A cut stops a connection in both directions. With the delays of datagrams, a request arrives and its answer does not.
+    const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
+    simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
+      if (delayMs === undefined) this.#carry(from, to);
+      else {
+        for (const item of from.queue.splice(0)) {
+          this.#network.machine(to.host).loop.complete(() => this.#deliver(to, item));
+        }
+      }
+    });
+  }
+
+  #deliver(to: End, item: Uint8Array | 'close'): void {
+    const { listener } = to;
+    if (item === 'close') {
+      to.listener = undefined;
+      this.#open.delete(to);
+      listener?.closed(closedError);
+    } else listener?.message(item);
+  }
+}
+
+const closedError = new ClusterError('unavailable', 'the simulated channel has closed');

@@ -1,0 +1,90 @@
+import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
+
+/** What the rollout was told to keep to. */
+export interface RolloutPromises {
+  readonly atOnce: number;
+  /** A device that has not ended by then no longer counts for `atOnce`. */
+  readonly timeoutMs: number;
+}
+
+/** How a device really ended. `had`: it had the version from the start. */
+export type DeviceTruth = 'updated' | 'had' | 'failed';
+
+/** Judges a rollout by what its devices have seen. It knows nothing of leaders. */
+export class RolloutChecker {
+  readonly faults: string[] = [];
+  /** The most devices that had an open order at one time. */
+  openMax = 0;
+  repeats = 0;
+  readonly #promises: RolloutPromises;
+  readonly #ids = new Map<string, string>();
+  readonly #withProgress = new Set<string>();
+  readonly #openSinceMs = new Map<string, number>();
+
+  constructor(promises: RolloutPromises) {
+    this.#promises = promises;
+  }
+
+  /** The number of devices that got an order. */
+  get ordered(): number {
+    return this.#ids.size;
+  }
+
+  onOrder(device: string, id: string, nowMs: number): void {
+    const { atOnce, timeoutMs } = this.#promises;
+    const known = this.#ids.get(device);
+    if (this.#withProgress.has(device)) this.faults.push(`${device} got an order after its progress`);
+    if (known !== undefined) {
+      this.repeats += 1;
+      if (known !== id) this.faults.push(`${device} got the order ${id} after ${known}`);
+      return;
+    }
+    for (const [other, sinceMs] of this.#openSinceMs) if (nowMs >= sinceMs + timeoutMs) this.#openSinceMs.delete(other);
+    this.#ids.set(device, id);
+    const { size } = this.#openSinceMs.set(device, nowMs);
+    if (size > atOnce && size > this.openMax) {
+      this.faults.push(`${size} devices had an order at once, with a limit of ${atOnce}`);
+    }
+    this.openMax = Math.max(this.openMax, size);
+  }
+
+  onProgress(device: string): void {
+    this.#withProgress.add(device);
+  }
+
+  /** The device has reported the new version, or its failure. */
+  onEnd(device: string): void {
+    this.#openSinceMs.delete(device);
+  }
+
+  /** For a rollout that must reach every device. */
+  checkDone(
+    { state }: Pick<RolloutStatus, 'state'>,
+    rows: readonly RolloutDevice[],
+    truths: ReadonlyMap<string, DeviceTruth>,
+  ): void {
+    const states = new Map(rows.map((row) => [row.device, row.state]));
+    if (state !== 'done') this.faults.push(`the rollout is ${state} and not done`);
+    if (rows.length > states.size) this.faults.push('a device is listed twice');
+    for (const [device, truth] of truths) {
+      const shown = states.get(device) ?? 'missing';
+      if (truth === 'had' && this.#ids.has(device)) {
+        this.faults.push(`${device} got an order for a version that it had`);
+      }
+      if (truth !== 'had' && !this.#ids.has(device)) this.faults.push(`${device} was forgotten`);
+      else if (shown !== (truth === 'failed' ? 'failed' : 'done')) {
+        this.faults.push(`${device} is ${shown}, but its truth is ${truth}`);
+      }
+    }
+  }
+
+  /** For a rollout in which too many devices fail. */
+  checkHalted({ state, wave }: Pick<RolloutStatus, 'state' | 'wave'>, firstWave: number): void {
+    if (state !== 'halted' || wave !== 1) {
+      this.faults.push(`the rollout is ${state} in wave ${wave}, and not halted in the first`);
+    }
+    if (this.ordered > firstWave) {
+      this.faults.push(`${this.ordered} devices got an order, but the first wave has ${firstWave}`);
+    }
+  }
+}

@@ -1,0 +1,194 @@
+import { errorText } from '../../../base/errors.js';
+import { pickRandom, type Random, shuffle } from '../../../base/random.js';
+import { eachPage } from '../../../host/operations/paging.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import { SimCluster, withCopies } from '../../sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { SimFleet } from '../devices/sim-fleet.js';
+import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
+import { type DeviceTruth, RolloutChecker } from './rollout-checker.js';
+import { type UpdateHabit, UpdatingDevice } from './updating-device.js';
+
+/** The size of one run. */
+export interface RolloutPlan {
+  readonly devices: number;
+  readonly atOnce: number;
+  readonly firstWave: number;
+  /** A fifth of the devices fail, so it must halt. Otherwise it must reach all. */
+  readonly isBadFirmware: boolean;
+}
+
+/** A rollout whose leader is killed twice, each time while orders are on their way. */
+export const rolloutScenario: SimScenario = {
+  name: 'rollouts',
+  summary:
+    'a rollout loses its leader twice: no device is forgotten, no order follows progress, the limit holds, failures halt it',
+  weight: 25,
+  run: (seed) =>
+    runRollout(seed, { devices: 50, atOnce: 8, firstWave: seed % 3 === 0 ? 44 : 5, isBadFirmware: seed % 3 === 0 }),
+};
+
+/** Runs one seed. */
+export function runRollout(seed: number, plan: RolloutPlan): Promise<SimOutcome> {
+  return new RolloutRun(seed, plan).run();
+}
+
+const names = ['n1', 'n2', 'n3'];
+const timeoutMs = 90_000;
+/** The leader starts the time of an order before the device has it, and the clocks of the nodes differ. */
+const deadlineSlackMs = 2000;
+const patienceMs = 600_000;
+
+class RolloutRun {
+  readonly #plan: RolloutPlan;
+  readonly #cluster: SimCluster;
+  readonly #fleet: SimFleet;
+  readonly #random: Random;
+  readonly #options: NodeOptions;
+  readonly #checker: RolloutChecker;
+  readonly #up = new Set<string>();
+  readonly #devices: UpdatingDevice[] = [];
+  readonly #counts: Record<string, number> = {};
+
+  constructor(seed: number, plan: RolloutPlan) {
+    const { copies, ...plain } = withCopies(names);
+    this.#plan = plan;
+    this.#cluster = new SimCluster(seed, names);
+    this.#fleet = new SimFleet(this.#cluster);
+    this.#random = this.#cluster.simulator.random.fork('rollouts');
+    this.#options = seed % 2 === 0 && copies !== undefined ? { ...plain, copies } : plain;
+    this.#checker = new RolloutChecker({ atOnce: plan.atOnce, timeoutMs: timeoutMs - deadlineSlackMs });
+    for (const name of names) this.#cluster.network.machine(name, { wallClockOffsetMs: this.#random.below(1000) });
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { faults } = this.#checker;
+    await this.#play().catch((error: unknown) => faults.push(errorText(error)));
+    const { ordered, repeats, openMax } = this.#checker;
+    return toOutcome(this.#cluster.simulator, faults, { ...this.#counts, ordered, repeats, openMax });
+  }
+
+  async #play(): Promise<void> {
+    const [cluster, checker] = [this.#cluster, this.#checker];
+    const { devices, firstWave, isBadFirmware } = this.#plan;
+    await cluster.settle(Promise.all(names.map((name) => this.#start(name))));
+    await cluster.pass(2000);
+    const absent = await this.#addDevices();
+    const had = new Set(this.#devices.filter(({ version }) => version === '2'));
+    await this.#apply();
+    for (let kill = 0; kill < 2; kill += 1) {
+      await this.#killLeader(this.#random.below(Math.ceil((isBadFirmware ? firstWave / 2 : devices) / 5)));
+    }
+    await this.#await(
+      ({ state, devices: counts }) => state !== 'running' || counts.done + counts.failed >= devices - absent.length,
+    );
+    for (const device of absent) device.connect();
+    await this.#await(({ state }) => state !== 'running');
+    // An order that is repeated by mistake needs this time.
+    await cluster.pass(isBadFirmware ? 40_000 : 0);
+    const status = await this.#status();
+    Object.assign(this.#counts, { done: status.devices.done, failed: status.devices.failed });
+    if (isBadFirmware) return checker.checkHalted(status, firstWave);
+    const truthOf = (device: UpdatingDevice): DeviceTruth => {
+      if (had.has(device)) return 'had';
+      return device.version === '2' ? 'updated' : 'failed';
+    };
+    const truths = new Map(this.#devices.map((device) => [device.name, truthOf(device)]));
+    return checker.checkDone(status, await cluster.settle(this.#readRows()), truths);
+  }
+
+  /** Returns those that are absent at first. */
+  async #addDevices(): Promise<readonly UpdatingDevice[]> {
+    const { devices, isBadFirmware } = this.#plan;
+    const world = {
+      fleet: this.#fleet,
+      checker: this.#checker,
+      pickNode: () => pickRandom(this.#random, [...this.#up]),
+    };
+    const odd = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
+    const habits = Array.from({ length: devices }, (_, index): UpdateHabit => {
+      if (isBadFirmware) return index % 5 === 0 ? 'fails' : 'quick';
+      return odd[index % Math.min(devices, 250)] ?? 'quick';
+    });
+    const absent: UpdatingDevice[] = [];
+    shuffle(this.#random, habits);
+    for (const [index, habit] of habits.entries()) {
+      const device = new UpdatingDevice(world, `lamp/l${index}`, habit, !isBadFirmware && index % 20 === 1 ? '2' : '1');
+      this.#devices.push(device);
+      if (!isBadFirmware && index % 20 === 2) absent.push(device);
+      else device.connect();
+      if (index % 200 === 0) await this.#cluster.pass(100);
+    }
+    await this.#cluster.settle(Promise.all(absent.map(({ name }) => this.#node().devices.put(name))));
+    await this.#cluster.pass(2000);
+    return absent;
+  }
+
+  async #apply(): Promise<void> {
+    const { atOnce, firstWave, isBadFirmware } = this.#plan;
+    const { files, resources } = this.#node();
+    const fields = { kind: 'rollout', name: 'two', product: 'lamp', file: 'lamp.bin', version: '2', atOnce, timeoutMs };
+    const limits = { waves: [firstWave, '50%'], ...(!isBadFirmware && { failedMax: '100%' }) };
+    await this.#cluster.settle(files.put('lamp.bin', new Uint8Array(100)));
+    await this.#cluster.settle(
+      resources.apply([{ file: 'rollout.yaml', text: JSON.stringify({ ...fields, ...limits }) }]),
+    );
+  }
+
+  async #killLeader(afterOrders: number): Promise<void> {
+    const [cluster, checker] = [this.#cluster, this.#checker];
+    const { node, state } = await this.#status();
+    const { devices, isBadFirmware } = this.#plan;
+    // Some devices are absent, or need no order. A halt can come first too.
+    const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
+    if (state === 'running') {
+      await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
+    }
+    const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
+    addCount(this.#counts, how);
+    this.#up.delete(node);
+    if (how === 'alone') await this.#killAlone(node);
+    else if (how === 'power') cluster.failPower(node);
+    else cluster.kill(node, how);
+    for (const device of this.#devices) if (device.node === node) device.onNodeLost(500 + this.#random.below(5000));
+    await cluster.pass(pickRandom(this.#random, [1000, 20_000]));
+    await cluster.settle(this.#start(node));
+  }
+
+  /** What its devices say in its last second reaches no other node. */
+  async #killAlone(node: string): Promise<void> {
+    const { faults } = this.#cluster.network;
+    faults.partition([node], [...this.#up]);
+    await this.#cluster.pass(1000);
+    this.#cluster.kill(node, 'silent');
+    faults.heal();
+  }
+
+  async #start(name: string): Promise<void> {
+    await this.#fleet.start(name, this.#options);
+    this.#up.add(name);
+  }
+
+  async #await(holds: (status: RolloutStatus) => boolean): Promise<void> {
+    for (let waitedMs = 0; waitedMs < patienceMs && !holds(await this.#status()); waitedMs += 5000) {
+      await this.#cluster.pass(5000);
+    }
+  }
+
+  #status(): Promise<RolloutStatus> {
+    return this.#cluster.settle(this.#node().rollouts.status('two'));
+  }
+
+  async #readRows(): Promise<readonly RolloutDevice[]> {
+    const { rollouts } = this.#node();
+    const rows: RolloutDevice[] = [];
+    const limit = Math.min(500, Math.ceil(this.#plan.devices / 7));
+    for await (const page of eachPage((after) => rollouts.devices('two', { after, limit }))) rows.push(...page.devices);
+    return rows;
+  }
+
+  #node(): ClusterNode {
+    return this.#cluster.node(pickRandom(this.#random, [...this.#up]));
+  }
+}

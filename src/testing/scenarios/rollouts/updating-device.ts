@@ -1,0 +1,148 @@
+import { ClusterError, readField } from '../../../base/errors.js';
+import { after } from '../../../base/clock.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import type { DeviceClientHandlers, TransportMessage } from '../../../features/devices/api/device.js';
+import type { SimFleet } from '../devices/sim-fleet.js';
+import type { RolloutChecker } from './rollout-checker.js';
+
+/** `slow` says nothing for a long time after its first progress, and `hangs` for ever. `deaf` ignores its orders. */
+export type UpdateHabit = 'quick' | 'slow' | 'fails' | 'refuses' | 'hangs' | 'deaf';
+
+/** What the devices of a simulation share. */
+export interface UpdateWorld {
+  readonly fleet: SimFleet;
+  readonly checker: Pick<RolloutChecker, 'onOrder' | 'onProgress' | 'onEnd'>;
+  /** A node that runs. */
+  readonly pickNode: () => string;
+}
+
+const slowMs = 70_000;
+const networkMs = 5;
+
+/** A device of the JSON protocol that takes updates, and restarts between its progress and its new version. */
+export class UpdatingDevice {
+  readonly name: string;
+  /** The input of each order that has reached it. */
+  readonly orders: unknown[] = [];
+  habit: UpdateHabit;
+  version: string;
+  node: string | undefined;
+  readonly #world: UpdateWorld;
+  #handlers: DeviceClientHandlers | undefined;
+  #orderId: string | undefined;
+  /** The last event, until it is acknowledged. It is sent again if the connection breaks, as a message with QoS 1 is. */
+  #event: object | undefined;
+
+  constructor(world: UpdateWorld, name: string, habit: UpdateHabit = 'quick', version = '1') {
+    this.#world = world;
+    this.name = name;
+    this.habit = habit;
+    this.version = version;
+  }
+
+  connect(node = this.#world.pickNode()): this {
+    let own: DeviceClientHandlers | undefined;
+    this.node = node;
+    this.#world.fleet.accept(node, {
+      clientId: this.name,
+      remote: '10.0.0.1:1',
+      user: undefined,
+      allows: () => true,
+      listen: (handlers) => void (this.#handlers = own = handlers),
+      send: async (message) => {
+        if (own !== this.#handlers) throw new ClusterError('unavailable', 'the device has gone');
+        const copy = { ...message, payload: message.payload.slice() };
+        this.#later(networkMs, () => (own === this.#handlers ? this.#onCommand(copy) : undefined));
+      },
+      close: (reason) => {
+        if (own !== this.#handlers) return;
+        this.#handlers = undefined;
+        own?.onClosed(reason);
+        this.onNodeLost(1000);
+      },
+    });
+    this.#handlers?.onSubscribe(`${this.name}/command/+`);
+    this.#say('report', { firmware: this.version });
+    return this;
+  }
+
+  disconnect(): void {
+    const handlers = this.#handlers;
+    [this.#handlers, this.node] = [undefined, undefined];
+    handlers?.onClosed('lost');
+  }
+
+  /** It connects to another node after a time. */
+  onNodeLost(pauseMs: number): void {
+    [this.#handlers, this.node] = [undefined, undefined];
+    this.#later(pauseMs, () => {
+      if (this.node === undefined) this.connect();
+      if (this.#event !== undefined) void this.#tell(this.#event);
+    });
+  }
+
+  #onCommand({ topic, payload }: TransportMessage): void {
+    const { fleet, checker } = this.#world;
+    const command: unknown = JSON.parse(bytesToText(payload));
+    const [id, order] = [readField(command, 'id'), readField(command, 'input')];
+    if (topic.endsWith('/read')) return this.#say('reply', { id, output: { firmware: this.version } });
+    if (!topic.endsWith('/firmware')) return this.#say('reply', { id, error: 'unknown command' });
+    const orderId = String(readField(order, 'id'));
+    this.orders.push(order);
+    checker.onOrder(this.name, orderId, fleet.cluster.simulator.now());
+    if (this.habit === 'deaf') return;
+    this.#say('reply', this.habit === 'refuses' ? { id, error: 'battery low' } : { id, output: null });
+    if (this.habit === 'refuses') checker.onEnd(this.name);
+    else if (orderId !== this.#orderId) this.#update(orderId, String(readField(order, 'version')));
+  }
+
+  #update(id: string, version: string): void {
+    const { checker } = this.#world;
+    const { habit } = this;
+    const tell = (event: object): void => {
+      checker.onProgress(this.name);
+      void this.#tell({ id, ...event });
+    };
+    this.#orderId = id;
+    this.#later(200, () => tell({ state: 'downloading', percent: 10 }));
+    if (habit === 'hangs') return;
+    this.#later(habit === 'slow' ? slowMs : 600, () => {
+      if (habit === 'fails') {
+        checker.onEnd(this.name);
+        return tell({ state: 'failed', error: 'wrong checksum' });
+      }
+      tell({ state: 'installing' });
+      this.disconnect();
+      this.#later(400, () => {
+        [this.version, this.#event] = [version, undefined];
+        checker.onEnd(this.name);
+        this.disconnect();
+        this.connect();
+      });
+    });
+  }
+
+  async #tell(event: object): Promise<void> {
+    const handlers = this.#handlers;
+    this.#event = event;
+    const outcome = await handlers?.onMessage(this.#toMessage('event/firmware', event, 1));
+    if (outcome === undefined || handlers !== this.#handlers || event !== this.#event) return;
+    if (outcome === 'retry') {
+      this.disconnect();
+      this.onNodeLost(1000);
+    } else this.#event = undefined;
+  }
+
+  #say(kind: string, value: unknown): void {
+    void this.#handlers?.onMessage(this.#toMessage(kind, value, 0));
+  }
+
+  #toMessage(kind: string, value: unknown, qos: 0 | 1): TransportMessage {
+    return { topic: `${this.name}/${kind}`, payload: textToBytes(JSON.stringify(value)), qos, headers: {} };
+  }
+
+  #later(delayMs: number, run: () => void): void {
+    const { simulator } = this.#world.fleet.cluster;
+    simulator.setTimer(after(simulator.now(), delayMs), run);
+  }
+}

@@ -1,0 +1,111 @@
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Logger, silentLogger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
+import { SharedTables } from '../../../cluster/table/shared-tables.js';
+import type { RpcOptions } from '../../../cluster/rpc/rpc-options.js';
+import { NodeRpc } from '../../../cluster/rpc/node-rpc.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { Metrics } from '../../../io/metrics/api.js';
+import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../memory-links.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { jsonCodec } from '../../../io/codec/json-codec.js';
+import { toForeignCodec } from '../../../cluster/rpc/foreign-codec.js';
+
+/** Options of a cluster in memory. */
+export interface MemoryRpcOptions {
+  readonly links?: MemoryLinksOptions;
+  readonly rpc?: RpcOptions;
+  /** @defaultValue JSON */
+  readonly codec?: Codec;
+  /** For clients that are not nodes. @defaultValue JSON */
+  readonly foreignCodecs?: readonly Codec[];
+  /** @defaultValue a logger that writes nothing */
+  readonly logger?: Logger;
+  readonly metrics?: Metrics;
+}
+
+/** One node with links, tables and calls. */
+export interface MemoryRpcNode {
+  readonly node: MemoryNode;
+  readonly tables: SharedTables;
+  readonly rpc: NodeRpc;
+}
+
+/** Nodes that call each other over links in memory, on one clock. */
+export class MemoryRpc {
+  readonly hub: MemoryLinks;
+  readonly nodes: Map<string, MemoryRpcNode> = new Map();
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #options: MemoryRpcOptions;
+
+  constructor(clock: Clock, random: Random, options: MemoryRpcOptions = {}) {
+    this.#clock = clock;
+    this.#random = random;
+    this.#options = options;
+    this.hub = new MemoryLinks(clock, options.links);
+  }
+
+  /** Adds a node and starts its modules. */
+  add(name: string, rpc: RpcOptions = {}, tags: Readonly<Record<string, string>> = {}): Promise<MemoryRpcNode> {
+    return this.#start(this.hub.add(name), rpc, tags);
+  }
+
+  /** The running node of this name. */
+  get(name: string): MemoryRpcNode {
+    return must(this.nodes.get(name), `a node ${name}`);
+  }
+
+  /** Ends a node like a crash: its links break and its calls stop. */
+  async crash(name: string): Promise<void> {
+    const { rpc, tables } = this.get(name);
+    this.nodes.delete(name);
+    this.hub.remove(name);
+    await rpc.stop();
+    await tables.stop();
+  }
+
+  /** Shuts a node down gracefully. */
+  async leave(name: string, drainMs: number): Promise<void> {
+    const { rpc, tables } = this.get(name);
+    await rpc.withdraw(drainMs);
+    rpc.refuse();
+    await rpc.finish(drainMs);
+    await rpc.stop();
+    await tables.stop();
+    this.nodes.delete(name);
+    this.hub.remove(name, 'left');
+  }
+
+  /** Stops everything. */
+  async stop(): Promise<void> {
+    for (const { rpc, tables } of this.nodes.values()) {
+      await rpc.stop();
+      await tables.stop();
+    }
+    this.hub.stop();
+  }
+
+  async #start(
+    node: MemoryNode,
+    rpcOptions: RpcOptions,
+    tags: Readonly<Record<string, string>>,
+  ): Promise<MemoryRpcNode> {
+    const { links, membership } = node;
+    const metrics = this.#options.metrics ?? noMetrics;
+    const shared = { links, membership, clock: this.#clock, metrics, logger: this.#options.logger ?? silentLogger };
+    const tables = new SharedTables(shared);
+    const codec = this.#options.codec ?? toForeignCodec(jsonCodec);
+    const foreignCodecs = this.#options.foreignCodecs ?? [jsonCodec];
+    const rpc = new NodeRpc(
+      { ...shared, tables, codec, foreignCodecs, tags, random: this.#random.fork(`rpc ${node.id.name}`) },
+      { ...this.#options.rpc, ...rpcOptions },
+    );
+    await tables.start();
+    await rpc.start();
+    const running = { node, tables, rpc };
+    this.nodes.set(node.id.name, running);
+    return running;
+  }
+}

@@ -1,0 +1,94 @@
+import { readField } from '../../../base/errors.js';
+import { type RulePlan, singleKey } from '../../../features/rules/machine/rule-plan.js';
+import { KeyReplay } from './key-replay.js';
+import {
+  type ActionRun,
+  hasWaited,
+  isLostWith,
+  latestMs,
+  type RuleHistory,
+  type TakenEvent,
+  tieMs,
+} from './rule-history.js';
+
+/** Compares the actions of a cluster with those of one perfect node that gets the same events, for every key. */
+export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
+  const { sent, taken, outages } = history;
+  const runs = withoutRepetitions(history.runs);
+  // Both halves of a partition report a round window, each with its own events.
+  const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
+  const keys = new Set([...sent, ...runs].map(({ key }) => key));
+  if (plan.nextAt !== undefined) keys.add(singleKey);
+  for (const key of keys) {
+    const own = {
+      ...history,
+      sent: sent.filter((event) => event.key === key),
+      taken: taken.filter(({ event }) => event.key === key),
+      runs: runs.filter((run) => run.key === key),
+    };
+    const fault = findLateEvent(own) ?? new KeyReplay(plan, key, own).findFault();
+    if (fault !== undefined) faults.push(`${key}: ${fault}`);
+  }
+  return faults;
+}
+
+/** What the cluster says of a rule when all is calm again. */
+export interface RuleEnd {
+  /** The ids in the list of alarms. */
+  readonly listed: readonly string[];
+  /** Of each node that runs. */
+  readonly nodes: readonly { readonly pending: number | undefined; readonly error: string | undefined }[];
+}
+
+/** In the end, the list has the alarms that the actions have told of, no output waits, and no action has failed. */
+export function findEndFaults(runs: readonly ActionRun[], { listed, nodes }: RuleEnd): string[] {
+  const open = openAlarms(runs).join();
+  const faults = nodes
+    .filter(({ pending, error }) => pending !== 0 || error !== undefined)
+    .map(({ pending, error }) => `${pending} outputs wait; ${error}`);
+  if (listed.join() !== open) faults.push(`the list has the alarms ${listed.join()}, and the messages say ${open}`);
+  return faults;
+}
+
+/** The ids of alarms that were raised and not cleared, as a receiver of all messages knows them. */
+function openAlarms(runs: readonly ActionRun[]): string[] {
+  const idsOf = (active: boolean): Set<string> =>
+    new Set(
+      runs
+        .filter(({ output }) => readField(output, 'active') === active)
+        .map(({ output }) => String(readField(output, 'id'))),
+    );
+  const cleared = idsOf(false);
+  return [...idsOf(true)].filter((id) => !cleared.has(id)).toSorted();
+}
+
+function withoutRepetitions(runs: readonly ActionRun[]): ActionRun[] {
+  const texts = runs.map(({ id, output }) => JSON.stringify([id, output]));
+  return runs.filter((_run, index) => texts.indexOf(texts[index] ?? '') === index);
+}
+
+function findSharedIds(runs: readonly ActionRun[]): string[] {
+  return runs
+    .filter(({ id }, index) => runs.findIndex((run) => run.id === id) < index)
+    .map(({ id }) => `two outputs have the id ${id}`);
+}
+
+/** Only an outage delays an event. Events that went to the same node keep their order. */
+function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undefined {
+  const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
+  const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
+  if (late !== undefined) return `${describe(late)} came too late`;
+  // Timers and windows count from the arrival, so a late one would move all that the replay expects.
+  const held = taken.find(
+    (one) =>
+      one.arrivedMs > one.event.sentMs + tieMs &&
+      !hasWaited(outages, one) &&
+      !isLostWith(outages, one.event.to, one.event.sentMs),
+  );
+  if (held !== undefined) return `${describe(held)} arrived too late`;
+  const firsts = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);
+  const overtaken = firsts.find(({ event }, index) =>
+    firsts.slice(0, index).some((one) => one.event.to === event.to && one.event.sentMs > event.sentMs),
+  );
+  return overtaken === undefined ? undefined : `${describe(overtaken)} came after a later one`;
+}

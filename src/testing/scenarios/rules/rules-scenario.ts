@@ -1,0 +1,307 @@
+import { RsocketLink } from '../../../cluster/link/rsocket-link.js';
+import { must } from '../../../base/assert.js';
+import { toMonotonicMs } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import { findRandom, type Random } from '../../../base/random.js';
+import { sleep } from '../../../base/time/waiting.js';
+import type { CompiledRule } from '../../../features/rules/rule-reader.js';
+import type { RuleRunner } from '../../../features/rules/rule-runner.js';
+import { stateKeyOf } from '../../../features/rules/state/alarm-topic.js';
+import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import type { RuleStep } from '../../../features/rules/api.js';
+import type { SimCluster } from '../../sim-cluster.js';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js';
+import { findEndFaults, findRuleFaults } from './rules-checker.js';
+import { SimRules, textToRules } from './sim-rules.js';
+
+/** A rule with state on three nodes that fail, compared with the same rule on one perfect node. */
+export const rulesScenario: SimScenario = {
+  name: 'rules',
+  summary:
+    'a rule with state under kills, joins, stalls, partitions and wrong clocks: the same actions as on one perfect node',
+  run: (seed) => new RulesRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const failures = [
+  'kill',
+  'silent-kill',
+  'stop',
+  'join',
+  'two-kills',
+  'stall',
+  'kill',
+  'cut',
+  'partition',
+  'power',
+] as const;
+const devices = ['d1', 'd2', 'd3', 'd4', 'd5', 'd6'];
+const keyed = 'from: /in/{device}\neach: device\n';
+const sums = 'aggregate: { sum: { sum: value.t }, all: { collect: value.n } }';
+/** Events come at half seconds and timers end at whole ones, so the delay of the network never decides their order. */
+const ruleTexts = {
+  hysteresis: `${keyed}alarm: { raise: value.t > 6, clear: value.t < 3, severity: { major: value.t > 8 } }`,
+  hold: `${keyed}alarm: { raise: value.t > 2, for: 2500ms }`,
+  silent: `${keyed}alarm: { silent: 1500ms }`,
+  times: `${keyed}alarm: { raise: value.t > 3, times: 2, within: 2500ms }`,
+  change: `${keyed}where: previous == null || value.t > previous.t\nselect: [value.n, 'published == null ? 0 : published[0]']`,
+  idle: `${keyed}window: { count: 3, idle: 1500ms }\n${sums}`,
+  'round-window': `${keyed}window: { size: 4s, every: 2s }\n${sums}`,
+  'round-event-time': `${keyed}time: value.timeMs\nlate: 1s\nwindow: 2s\n${sums}`,
+  'round-at': "at: '*/2 * * * * *'",
+};
+
+class RulesRun {
+  readonly #failure: (typeof failures)[number];
+  readonly #kind: string;
+  readonly #rules: SimRules;
+  readonly #cluster: SimCluster;
+  readonly #random: Random;
+  readonly #compiled: readonly CompiledRule[];
+  readonly #sent: SentEvent[] = [];
+  readonly #arrivedMs = new Map<SentEvent, number>();
+  readonly #taken: TakenEvent[] = [];
+  readonly #runs: ActionRun[] = [];
+  readonly #outages: Outage[] = [];
+  /** The devices that send while events can be lost. In some seeds most are silent, so that only timers move their keys. */
+  readonly #sendingAtRisk: readonly string[];
+  #sending: readonly string[] = devices;
+
+  constructor(seed: number) {
+    const kinds = Object.entries(ruleTexts);
+    const [kind, text] = must(kinds[seed % kinds.length], 'a rule');
+    this.#kind = kind;
+    this.#failure = failures[seed % failures.length] ?? 'kill';
+    this.#sendingAtRisk = seed % 11 < 7 ? devices : devices.slice(4);
+    const data = this.#failure === 'power' || seed % 7 === 0 ? { data: '/data' } : {};
+    this.#rules = new SimRules(seed, names, {
+      node: { ...data, bus: { hooks: { onDeliver: (event) => this.#noteArrival(event) } } },
+      rules: () => this.#compiled,
+      started: (name, runner) => this.#watchOwner(name, runner),
+    });
+    this.#cluster = this.#rules.cluster;
+    const { simulator, network } = this.#cluster;
+    this.#random = simulator.random.fork('rules');
+    // Another name puts the slots on other nodes.
+    this.#compiled = textToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
+    const hasWrongClocks = !kind.startsWith('round') && this.#failure !== 'power' && this.#random.below(2) === 0;
+    for (const [index, name] of hasWrongClocks ? names.entries() : []) {
+      network.machine(name).loop.setWallClock(index * 3_600_000 + this.#random.below(1000));
+    }
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { simulator } = this.#cluster;
+    await this.#rules.start(...names.filter((name) => name !== 'b' || this.#failure !== 'join'));
+    await this.#rules.calm();
+    await this.#passUntil(400);
+    const startMs = Math.floor(simulator.wallMs());
+    this.#runs.length = 0;
+    this.#planEvents();
+    await this.#cluster.pass(1000);
+    await this.#fail();
+    await this.#cluster.pass(2000);
+    this.#sending = [];
+    await this.#cluster.pass(2000);
+    await this.#passUntil(700);
+    const faults = await this.#findFaults(startMs);
+    const counts = {
+      [this.#failure]: 1,
+      events: this.#sent.length,
+      outputs: this.#runs.length,
+      repetitions: this.#runs.length - new Set(this.#runs.map(({ id }) => id)).size,
+      'lost events': this.#sent.length - new Set(this.#taken.map(({ event }) => event)).size,
+    };
+    return toOutcome(simulator, faults, counts);
+  }
+
+  #noteArrival(event: BusEvent): BusEvent {
+    const sent = event.topic.startsWith('/in/') ? this.#findSent(event.value) : undefined;
+    if (sent !== undefined) this.#arrivedMs.set(sent, this.#cluster.simulator.wallMs());
+    return event;
+  }
+
+  #watchOwner(owner: string, runner: RuleRunner): void {
+    runner.watch(this.#rule().name, ({ outcome, message }) => {
+      if (outcome === 'fired') return;
+      const event = must(this.#findSent(message.value), 'an event that was sent');
+      const arrivedMs = must(this.#arrivedMs.get(event), 'an event that has arrived');
+      this.#taken.push({ event, owner, arrivedMs, takenMs: this.#cluster.simulator.wallMs() });
+    });
+  }
+
+  #findSent(value: unknown): SentEvent | undefined {
+    return this.#sent[Number(readField(value, 'n')) - 1];
+  }
+
+  #rule(): CompiledRule {
+    return must(this.#compiled[0], 'a rule');
+  }
+
+  /** An action outside the cluster, which takes a moment. */
+  #recordStep(): RuleStep {
+    const { simulator } = this.#cluster;
+    return {
+      read: () => undefined,
+      compile:
+        (_settings, { clock }) =>
+        (message) => {
+          const { id = '', output } = message;
+          this.#runs.push({ id, key: stateKeyOf(message), output, atMs: simulator.wallMs() });
+          return sleep(clock, 20);
+        },
+    };
+  }
+
+  async #fail(): Promise<void> {
+    const victim = this.#random.below(2) === 0 ? 'a' : 'b';
+    const kill = (name: string): Promise<void> =>
+      this.#during(name, async () => this.#cluster.kill(name, this.#failure === 'silent-kill' ? 'silent' : 'reset'));
+    if (this.#failure === 'join') {
+      await this.#rules.start('b');
+      return this.#cluster.pass(5500);
+    }
+    if (!this.#failure.includes('kill')) return this.#during(victim, () => this.#disturb(victim));
+    await kill(victim);
+    if (this.#failure === 'two-kills') await kill(victim === 'a' ? 'b' : 'a');
+    return undefined;
+  }
+
+  async #disturb(victim: string): Promise<void> {
+    const cluster = this.#cluster;
+    const links = names.flatMap((name) => cluster.node(name).parts.links().links());
+    const forMs = 200 + this.#random.below(7000);
+    // A node that is partitioned takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
+    // on would not wait so long, so this is for a node that takes none.
+    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findSink();
+    if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
+    if (this.#failure === 'power') {
+      this.#sending = [];
+      cluster.failPower(...names);
+      await cluster.pass(forMs);
+      await this.#rules.start(...names);
+    } else {
+      if (this.#failure === 'stall') cluster.network.machine(victim).loop.pause(forMs);
+      else cluster.network.faults.isolate(victim);
+      // A cut may end before anybody notices. A partition lasts until the others have taken over.
+      if (this.#failure === 'partition') await cluster.until(() => cluster.node('c').members().length < names.length);
+      if (isLong) await cluster.until(() => cluster.node(victim).members().length === 1);
+      await cluster.pass(this.#failure === 'partition' ? 1500 + forMs / 4 : forMs);
+      cluster.network.faults.heal();
+    }
+    // Connections need a while after a cut.
+    const lists = (): Promise<unknown> => Promise.all(names.map((name) => clusterAlarms(cluster.node(name)).list()));
+    for (let sinceMs = -Infinity; cluster.simulator.now() - sinceMs > 100;) {
+      await this.#rules.calm();
+      sinceMs = cluster.simulator.now();
+      await cluster.settle(lists());
+    }
+    // Calls on a link that was cut wait for its end, also when a new link has replaced it.
+    if (this.#failure === 'cut' || this.#failure === 'partition') {
+      await cluster.until(() => links.every((link) => link.up || (link instanceof RsocketLink && link.isEnded)));
+    }
+    return undefined;
+  }
+
+  /** Most failures come within milliseconds of events or timers. `c` publishes, and the oldest node takes the events. */
+  async #during(victim: string, fail: () => Promise<void>): Promise<void> {
+    const cluster = this.#cluster;
+    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findSink();
+    const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
+    await this.#passUntil((moment + 800) % 1000);
+    if (isRisky) this.#sending = this.#sendingAtRisk;
+    await cluster.pass(200 + this.#random.below(40) / 10);
+    const fromMs = cluster.simulator.now();
+    const wallMs = cluster.simulator.wallMs();
+    const leaseBackMs = this.#watchReturn();
+    const wasRemoved = this.#watchRemoval();
+    await fail();
+    while (!this.#rules.isAgreed && cluster.simulator.now() < fromMs + 60_000) await cluster.pass(50);
+    // The lease of a dead owner may outlast its detection. A node that is left alone waits a second for others.
+    const aloneMs = cluster.running.length === 1 ? 1000 : 0;
+    const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
+    this.#outages.push({ fromMs: wallMs, untilMs: wallMs + untilMs - fromMs, ...this.#harmOf(victim, wasRemoved()) });
+    await this.#rules.calm();
+    this.#sending = devices;
+  }
+
+  /** The line of this failure in the table of the guide. */
+  #harmOf(victim: string, wasRemoved: boolean): Omit<Outage, 'fromMs' | 'untilMs'> {
+    const failure = this.#failure;
+    const isCut = failure === 'cut' || failure === 'partition';
+    const dead = failure.includes('kill') || wasRemoved ? [victim] : [];
+    const slowAlone = isCut || failure === 'stall' ? [victim] : [];
+    return {
+      dead: failure === 'power' ? names : dead,
+      // In a short cut nobody takes over, so events wait at the healthy nodes too.
+      slow: failure === 'cut' ? names : slowAlone,
+      apart: isCut && wasRemoved ? victim : undefined,
+    };
+  }
+
+  /** The function says whether any node has counted another one as dead. */
+  #watchRemoval(): () => boolean {
+    let wasRemoved = false;
+    for (const name of this.#cluster.running) {
+      this.#cluster.node(name).members$.subscribe(({ kind }) => void (wasRemoved ||= kind === 'failed'));
+    }
+    return () => wasRemoved;
+  }
+
+  /** The node that gets the next event. */
+  #findSink(): string | undefined {
+    return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
+  }
+
+  /** A node that is back before the others have taken its slots keeps them, but gets no lease for 2 s. The function says when that ends. */
+  #watchReturn(): () => number {
+    const { simulator } = this.#cluster;
+    let [removedMs, untilMs] = [-Infinity, 0];
+    this.#cluster.node('c').members$.subscribe(({ kind }) => {
+      if (kind === 'failed') removedMs = simulator.now();
+      else if (kind === 'joined' && simulator.now() - removedMs < 500) untilMs = removedMs + 2300;
+    });
+    return () => untilMs;
+  }
+
+  /** Up to this millisecond of a second. */
+  #passUntil(partMs: number): Promise<void> {
+    return this.#cluster.pass((1000 + partMs - (this.#cluster.simulator.now() % 1000)) % 1000);
+  }
+
+  #planEvents(): void {
+    const { simulator } = this.#cluster;
+    simulator.setTimer(toMonotonicMs(Math.round(simulator.now() / 1000) * 1000 + 500), () => {
+      for (const device of this.#sending) {
+        if (this.#random.below(3) > 0) this.#send(device);
+      }
+      this.#planEvents();
+    });
+  }
+
+  #send(device: string): void {
+    const sentMs = this.#cluster.simulator.wallMs();
+    const timeMs = sentMs - 1000 * this.#random.below(4);
+    const value = { n: this.#sent.length + 1, t: this.#random.below(10), timeMs };
+    // A rule with `at` has no events.
+    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findSink() });
+    this.#cluster.node('c').bus.publish(`/in/${device}`, value);
+  }
+
+  async #findFaults(startMs: number): Promise<string[]> {
+    const cluster = this.#cluster;
+    const seen = { sent: this.#sent, taken: this.#taken, runs: this.#runs, outages: this.#outages };
+    const faults = findRuleFaults(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
+    const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
+    const nodes = cluster.running
+      .flatMap((name) => this.#rules.runner(name).stats())
+      .map(({ lastError, state }) => ({ pending: state?.pending, error: lastError?.message }));
+    faults.push(...findEndFaults(this.#runs, { listed: alarms.map(({ id }) => id), nodes }));
+    const times = this.#outages
+      .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs - startMs)} to ${Math.round(untilMs - startMs)} ms`)
+      .join();
+    return faults.map((fault) => `${this.#kind}, ${this.#failure} ${times}: ${fault}`);
+  }
+}

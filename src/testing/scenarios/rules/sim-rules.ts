@@ -1,0 +1,103 @@
+import { assert, must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { compileRules } from '../../../features/rules/rule-compiler.js';
+import { faultsToError } from '../../../features/rules/rule-fault.js';
+import type { CompiledRule } from '../../../features/rules/rule-reader.js';
+import type { RuleRunner } from '../../../features/rules/rule-runner.js';
+import type { RuleHost } from '../../../features/rules/state/rule-host.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
+import type { Placement } from '../../../state/placement/api.js';
+import type { RuleSteps } from '../../../features/rules/api.js';
+import { SimCluster } from '../../sim-cluster.js';
+
+/** Compiles rules, or throws their faults. */
+export function textToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {
+  const compiled = compileRules([{ file: 'rules.yaml', text }], clock, { steps });
+  if (compiled.kind === 'faulty') throw faultsToError(compiled.faults);
+  return compiled.rules;
+}
+
+/** What each node runs. */
+export interface SimRulesOptions {
+  rules(clock: Clock): readonly CompiledRule[];
+  readonly node?: NodeOptions;
+  readonly host?: Partial<RuleHost>;
+  readonly keysMax?: number | undefined;
+  /** The rules of a node have started, and own no key yet. */
+  started?(name: string, runner: RuleRunner): void;
+}
+
+/** Whole nodes on simulated machines that run the same rules, with four slots each. */
+export class SimRules {
+  readonly cluster: SimCluster;
+  readonly #options: SimRulesOptions;
+  readonly #started = new Map<string, { readonly runner: RuleRunner; readonly placement: Placement }>();
+
+  constructor(seed: number, names: readonly string[], options: SimRulesOptions) {
+    this.cluster = new SimCluster(seed, names);
+    this.#options = options;
+  }
+
+  /** Every node sees the running nodes, and no others. */
+  get isAgreed(): boolean {
+    const { running } = this.cluster;
+    return running.every((name) => {
+      const members = this.cluster.node(name).members();
+      return members.length === running.length && members.every(({ status }) => status === 'alive');
+    });
+  }
+
+  runner(name: string): RuleRunner {
+    return must(this.#started.get(name), `rules on ${name}`).runner;
+  }
+
+  /** The owner of a key of the first rule; `undefined` for a rule without state. */
+  ownerOf(key: string): string | undefined {
+    const { runner, placement } = must(
+      this.#started.get(this.cluster.running.find((name) => this.#started.has(name)) ?? ''),
+      'a node with rules',
+    );
+    return placement.explain(runner.compiled()[0]?.role?.name ?? '', key).owner;
+  }
+
+  /** Starts nodes, and then the rules on all of them. */
+  async start(...names: readonly string[]): Promise<void> {
+    const { cluster } = this;
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, this.#options.node))));
+    await cluster.settle(Promise.all(names.map((name) => this.startRules(name))));
+  }
+
+  /** Lets time pass until each slot has one owner and a complete follower. */
+  async calm(): Promise<void> {
+    for (let step = 0; step === 0 || !this.#isCalm(); step += 1) {
+      assert(step < 1200, 'rules that are calm within two minutes');
+      await this.cluster.pass(100);
+    }
+  }
+
+  #isCalm(): boolean {
+    const infos = this.cluster.running.flatMap((name) => this.#started.get(name)?.placement.info() ?? []);
+    const ownedOf = (role: string): number =>
+      infos.reduce((sum, info) => sum + (info.role === role ? info.owned : 0), 0);
+    return (
+      this.isAgreed &&
+      infos.every(({ role, slots, incomplete, moving }) => ownedOf(role) === slots && incomplete + moving === 0)
+    );
+  }
+
+  /** Starts the rules of a running node, also after they were stopped. */
+  async startRules(name: string): Promise<void> {
+    const node = this.cluster.node(name);
+    const cluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+    const host = { ...this.#options.host, cluster: async () => cluster };
+    const { runner } = await startRunner(
+      node,
+      this.#options.rules(node.parts.clock),
+      { keysMax: this.#options.keysMax },
+      host,
+    );
+    this.#options.started?.(name, runner);
+    this.#started.set(name, { runner, placement: await node.parts.placement() });
+  }
+}

@@ -1,0 +1,174 @@
+import { must } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { endsInTime, sleep } from '../../../base/time/waiting.js';
+import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
+import { SimRules, textToRules } from '../rules/sim-rules.js';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
+import { jumpClock } from '../../chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
+import { withCopies } from '../../sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
+import { findAlarmFaults } from './alarms-checker.js';
+import { boilerRule, SimBoilers } from './sim-boilers.js';
+
+/** Reports that mostly change nothing, to an alarm rule on three nodes with replication. */
+export const alarmsScenario: SimScenario = {
+  name: 'alarms',
+  weight: 25,
+  summary:
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, partitioned or stopped, flaps, or has a wrong clock or a full, slow or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
+  run: (seed) => new AlarmsRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'clock', ...diskOutages, ...grayFailures] as const;
+const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
+const senders = 6;
+const patienceMs = 8000;
+
+interface Report {
+  readonly isHot: boolean;
+  /** As at QoS 2. Such a report may come again at any time. */
+  readonly id: string | undefined;
+}
+
+interface Device {
+  readonly name: string;
+  readonly reports: Report[];
+  openCount: number;
+}
+
+class AlarmsRun {
+  readonly #seed: number;
+  readonly #rules: SimRules;
+  readonly #fleet: SimFleet;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #devices: Device[] = [];
+  readonly #counts: Record<string, number> = {};
+  /** The nodes that take reports. */
+  readonly #ready = new Set(names);
+  #isSending = true;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#rules = new SimRules(seed, names, {
+      rules: (clock) => textToRules(`${rule}\n---${boilerRule}`, clock),
+      node: withCopies(names),
+    });
+    this.#fleet = new SimFleet(this.#rules.cluster, createTimedProtocol());
+    this.#rules.cluster.doubtsJumps = true;
+    this.#clock = this.#rules.cluster.network.machine('clients').clock;
+    this.#random = this.#rules.cluster.simulator.random.fork('devices');
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster } = this.#rules;
+    await this.#start(...names);
+    await cluster.settle(cluster.node('a').streams.define('alarms', { topics: ['/alarm/**'] }));
+    const sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
+    const boilers = new SimBoilers(this.#fleet, () => [...this.#ready]);
+    await cluster.pass(4000);
+    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    this.#isSending = false;
+    await cluster.settle(sending);
+    await boilers.stop();
+    const ofBoilers = await boilers.check();
+    const changes = await cluster.settle(this.#readChanges());
+    const devices = this.#devices.map(({ name, reports, openCount }) => {
+      return { name, openCount, acknowledged: reports.map(({ isHot }) => isHot) };
+    });
+    const acknowledged = devices.reduce((sum, device) => sum + device.acknowledged.length, 0);
+    const faults = [...findAlarmFaults(devices, changes), ...ofBoilers];
+    if (acknowledged < 10 * devices.length) faults.push(`only ${acknowledged} reports were acknowledged`);
+    return toOutcome(cluster.simulator, faults, { ...this.#counts, acknowledged, changes: changes.length });
+  }
+
+  async #start(...missing: readonly string[]): Promise<void> {
+    const { cluster } = this.#rules;
+    await this.#rules.start(...missing);
+    await cluster.settle(Promise.all(missing.map((name) => this.#fleet.open(cluster.node(name)))));
+  }
+
+  /** A report without an acknowledgement may count at any later time, so another device takes the place of its sender. */
+  async #sendAll(): Promise<void> {
+    let device: Device | undefined;
+    while (this.#isSending) {
+      if (device?.openCount !== 0) {
+        device = { name: `d${this.#devices.length}`, reports: [], openCount: 0 };
+        this.#devices.push(device);
+      }
+      await this.#sendSome(device);
+      await sleep(this.#clock, this.#random.below(600));
+    }
+  }
+
+  /** The reports follow each other so closely that each can meet the one before it at any point of its way. */
+  async #sendSome(device: Device): Promise<void> {
+    const random = this.#random;
+    const node = pickRandom(random, [...this.#ready]);
+    const durablePublisher = must(durablePublisherOf(this.#rules.cluster.node(node)), 'the durable publisher');
+    const outcomes: Promise<unknown>[] = [];
+    let keptCount = 0;
+    const send = ({ isHot, id }: Report): void => {
+      const kept = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
+      outcomes.push(kept.then(({ kind }) => (keptCount += Number(kind === 'kept'))));
+    };
+    const old = device.reports.slice(-8).find(({ id }) => id !== undefined);
+    if (old !== undefined && random.below(3) === 0) {
+      addCount(this.#counts, 'repeated');
+      send(old);
+    }
+    const reports: Report[] = [];
+    for (let left = 1 + random.below(3); left > 0 && this.#ready.has(node); left -= 1) {
+      const id = random.below(5) === 0 ? String(device.reports.length + reports.length) : undefined;
+      const report = { isHot: random.below(4) === 0, id };
+      reports.push(report);
+      send(report);
+      if (random.below(4) > 0) await sleep(this.#clock, random.below(30) / 10);
+    }
+    await endsInTime(this.#clock, patienceMs, Promise.all(outcomes));
+    if (keptCount === outcomes.length) device.reports.push(...reports);
+    else device.openCount = reports.length;
+  }
+
+  async #disturb(name: string, number: number): Promise<void> {
+    const { cluster } = this.#rules;
+    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const awayMs = pickRandom(this.#random, [1000, 7000]);
+    addCount(this.#counts, kind);
+    let repair: (() => void) | undefined;
+    // Devices still reach a node that is partitioned or has no working disk.
+    if (kind === 'cut') cluster.network.faults.isolate(name);
+    else if (kind === 'clock') repair = jumpClock(cluster, name, this.#random);
+    else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {
+      repair = beginDiskOutage(cluster.disk(name), kind, this.#random);
+    } else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, this.#random);
+      await cluster.pass(10_000);
+    } else {
+      this.#ready.delete(name);
+      if (kind === 'stop') await cluster.settle(cluster.stop(name));
+      else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+      else cluster.kill(name, kind);
+    }
+    await cluster.pass(awayMs);
+    repair?.();
+    cluster.network.faults.heal();
+    if (!cluster.running.includes(name)) await this.#start(name);
+    this.#ready.add(name);
+    await cluster.pass(7000);
+  }
+
+  async #readChanges(): Promise<string[]> {
+    const keys: string[] = [];
+    const stream = await this.#rules.cluster.node('a').streams.open('alarms');
+    for await (const { value } of stream.read({ untilNow: true, onGap: () => undefined })) {
+      keys.push(String(readField(value, 'key')));
+    }
+    return keys;
+  }
+}

@@ -1,0 +1,274 @@
+import { every } from '../../../base/time/every.js';
+import { pickRandom } from '../../../base/random.js';
+import { type Arrival, SimTarget } from '../bridges/sim-target.js';
+import { SimBrokers } from '../broker/sim-brokers.js';
+import { SimMqttClient } from '../broker/sim-mqtt-client.js';
+import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
+import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
+import { textToRules } from '../rules/sim-rules.js';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
+import { jumpClock } from '../../chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
+import { withCopies } from '../../sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { findReportFaults, type TakenReports } from './reports-checker.js';
+import { boilerRule, SimBoilers } from './sim-boilers.js';
+
+/** Reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
+export const reportsScenario: SimScenario = {
+  name: 'reports',
+  weight: 25,
+  summary:
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, partitioned or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk, and then all lose their power: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
+  run: (seed) => new ReportsRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const tickMs = 400;
+/** In every third run, enough slow clients send for their reports to linger. The longest linger lets most faults meet an open batch. */
+const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
+const faultKinds = [
+  'reset',
+  'pause',
+  'cut',
+  'silent',
+  'stop',
+  'skew',
+  'removal',
+  'clock',
+  ...diskOutages,
+  ...grayFailures,
+] as const;
+const topics = ['/mqtt/plant/**', '/device/meter/*/message/**'];
+const rules = `
+name: hot
+from: ['/mqtt/plant/{device}', '/device/meter/{device}/message/**']
+each: device
+alarm: { raise: 'true' }
+---
+name: ticket
+from: /alarm/hot/{device}
+to: /ticket/{device}
+---${boilerRule}`;
+
+interface Report {
+  readonly name: string;
+  readonly payload: string;
+  readonly client: SimMqttClient;
+  /** Only a message at QoS 2 has an id. */
+  readonly mayRepeat: boolean;
+  sendsMax: number;
+}
+
+class ReportsRun {
+  readonly #seed: number;
+  readonly #brokers: SimBrokers;
+  readonly #fleet: SimFleet;
+  /** The nodes whose gateways and rules have started. */
+  readonly #started = new Set<string>();
+  readonly #arrivals: Arrival[] = [];
+  readonly #reports: Report[] = [];
+  readonly #counts: Record<string, number> = {};
+  #isSending = true;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    const { lingerMaxMs } = slowClients;
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, { ...withCopies(names), lingerMaxMs });
+    const fleet = new SimFleet(this.#brokers.cluster, createTimedProtocol());
+    this.#fleet = fleet;
+    this.#brokers.cluster.doubtsJumps = true;
+    this.#brokers.openDevices = async (node) => {
+      await fleet.open(node, true);
+      return {
+        accept: (client) => fleet.accept(node.name, client),
+        findCommandsIn: () => undefined,
+        reportUnwanted: () => undefined,
+      };
+    };
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster } = this.#brokers;
+    await cluster.settle(new SimTarget(cluster, 'cloud', this.#arrivals).listen());
+    await this.#start(names);
+    const { streams } = cluster.node('a');
+    await cluster.settle(streams.define('reports', { topics, retention: { age: '7d' } }));
+    await cluster.settle(cluster.node('b').streams.define('alarms', { topics: ['/alarm/**', '/ticket/**'] }));
+    const clients = this.#startClients();
+    const boilers = new SimBoilers(this.#fleet, () => cluster.running.filter((name) => this.#started.has(name)));
+    await cluster.pass(3000);
+    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    this.#isSending = false;
+    await boilers.stop();
+    // Right after the last reports, whose values no record has yet.
+    if (this.#seed % 2 === 1) await this.#cutPower();
+    const ofBoilers = await boilers.check();
+    await cluster.pass(2000);
+    const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
+    const sent = this.#reports.map(({ name, payload, client, sendsMax }) => {
+      return { name, sendsMax, isAcknowledged: client.acknowledged.has(payload) };
+    });
+    const taken = await cluster.settle(this.#readTaken());
+    const acknowledged = sent.filter(({ isAcknowledged }) => isAcknowledged).length;
+    if (acknowledged < sent.length / 2) faults.push(`only ${acknowledged} of ${sent.length} reports were acknowledged`);
+    const repeated = taken.records.length - new Set(taken.records).size;
+    const counts = { ...this.#counts, sent: sent.length, acknowledged, repeated };
+    return toOutcome(cluster.simulator, [...faults, ...ofBoilers, ...findReportFaults(sent, taken)], counts);
+  }
+
+  async #start(missing: readonly string[]): Promise<void> {
+    const { cluster } = this.#brokers;
+    await this.#brokers.open(missing);
+    const starts = missing.map(async (name) => {
+      const node = cluster.node(name);
+      const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+      await startRunner(node, textToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
+      await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: topics });
+    });
+    await cluster.settle(Promise.all(starts));
+    for (const name of missing) this.#started.add(name);
+  }
+
+  #startClients(): readonly SimMqttClient[] {
+    const { cluster } = this.#brokers;
+    const random = cluster.simulator.random.fork('devices');
+    const length = names.length + (this.#seed % 3 === 1 ? slowClients.count : 0);
+    const clients = Array.from({ length }, (_, index) => {
+      const name = names[index % names.length] ?? '';
+      const isSlow = index >= names.length;
+      const client = new SimMqttClient(cluster, {
+        clientId: isSlow ? `slow-${index}` : `on-${name}`,
+        protocolVersion: (this.#seed + index) % 2 === 0 ? 4 : 5,
+        onAdmitted: (own) => this.#countResends(own),
+      });
+      client.connect(name);
+      return {
+        client,
+        periodTicks: isSlow ? slowClients.periodTicks : 1,
+        ticks: index,
+        quietTicks: 0,
+        acknowledged: 0,
+      };
+    });
+    every(cluster.network.machine('clients').clock, tickMs, () => {
+      for (const one of clients) {
+        const { client } = one;
+        const isDue = (one.ticks += 1) % one.periodTicks === 0 && this.#isSending;
+        const isWaiting = client.state === 'connecting' || client.openCount > 0;
+        one.quietTicks = isWaiting && client.acknowledged.size === one.acknowledged ? one.quietTicks + 1 : 0;
+        one.acknowledged = client.acknowledged.size;
+        if (client.state === 'away' || one.quietTicks > 20) {
+          one.quietTicks = 0;
+          client.connect(pickRandom(random, names));
+        } else if (isDue && client.state === 'connected' && client.openCount < 8) {
+          this.#send(client, pickRandom(random, [1, 2] as const), random.below(2) === 0);
+        }
+      }
+    });
+    return clients.map(({ client }) => client);
+  }
+
+  #send(client: SimMqttClient, qos: 1 | 2, isRaw: boolean): void {
+    const name = `d${this.#reports.length}`;
+    const payload = JSON.stringify({ name });
+    this.#reports.push({ name, payload, client, mayRepeat: qos === 1, sendsMax: 1 });
+    client.publish(isRaw ? `plant/${name}` : `meter/${name}/report`, payload, qos);
+  }
+
+  #countResends(client: SimMqttClient): void {
+    for (const report of this.#reports) {
+      const isSentAgain = report.client === client && !client.acknowledged.has(report.payload);
+      if (isSentAgain && report.mayRepeat) report.sendsMax += 1;
+    }
+  }
+
+  /** The next fault comes 6 s after the repair. */
+  async #disturb(name: string, number: number): Promise<void> {
+    const { cluster } = this.#brokers;
+    const random = cluster.simulator.random.fork(`fault ${name}`);
+    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const awayMs = pickRandom(random, [2000, 10_000]);
+    addCount(this.#counts, kind);
+    // The fault comes while reports are on their way.
+    const { length } = this.#reports;
+    await cluster.until(() => this.#reports.length > length);
+    await cluster.pass(random.below(100) / 10);
+    let repair: (() => void) | undefined;
+    if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
+    else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
+    else if (kind === 'skew') this.#skew(name);
+    else if (kind === 'clock') repair = jumpClock(cluster, name, random);
+    else if (kind === 'removal') cluster.disk(name).remove(/./);
+    else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, random);
+      await cluster.pass(10_000);
+    } else repair = beginDiskOutage(cluster.disk(name), kind, random);
+    await cluster.pass(awayMs);
+    repair?.();
+    cluster.network.faults.heal();
+    if (!cluster.running.includes(name)) await this.#start([name]);
+    await cluster.pass(6000);
+  }
+
+  async #cutPower(): Promise<void> {
+    const { cluster } = this.#brokers;
+    addCount(this.#counts, 'power cut');
+    cluster.failPower(...names);
+    await this.#start(names);
+    await cluster.pass(10_000);
+  }
+
+  async #end(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {
+    const { cluster } = this.#brokers;
+    this.#started.delete(name);
+    if (how === 'stop') await cluster.settle(cluster.stop(name));
+    else cluster.kill(name, how);
+  }
+
+  /** Devices still reach the node. */
+  #cut(left: string, right: string): void {
+    const { faults } = this.#brokers.cluster.network;
+    faults.cut(left, right);
+    faults.cut(right, left);
+  }
+
+  /** Gossip still passes, but no connection of the node works. */
+  #skew(name: string): void {
+    const { faults } = this.#brokers.cluster.network;
+    const [next = '', last = ''] = names.filter((one) => one !== name);
+    faults.cut(name, next);
+    faults.cut(last, name);
+  }
+
+  async #readTaken(): Promise<TakenReports> {
+    const read = async (stream: string, pattern: string): Promise<string[]> => {
+      const found: string[] = [];
+      const opened = await this.#brokers.cluster.node('a').streams.open(stream);
+      for await (const { topic } of opened.read({ topics: [pattern], untilNow: true, onGap: () => undefined })) {
+        found.push(findName(topic));
+      }
+      return found;
+    };
+    return {
+      records: await read('reports', '/**'),
+      alarms: await read('alarms', '/alarm/**'),
+      tickets: await read('alarms', '/ticket/**'),
+      bridged: [...new Map(this.#arrivals.map((arrival) => [identify(arrival), findName(arrival.text)])).values()],
+    };
+  }
+}
+
+/**
+ * A bridge may repeat a message under its id. A queue forgets the ids of delivered messages when its leader changes, so the repetition can come from
+ * a report that the device has sent again. Only its time of arrival may differ then.
+ */
+function identify({ id, text }: Arrival): string {
+  return `${id} ${text.replace(/"timeMs":\d+/, '')}`;
+}
+
+/** The name of the report in a topic or a payload. */
+function findName(text: string): string {
+  return /\bd\d+\b/.exec(text)?.[0] ?? text;
+}

@@ -1,0 +1,120 @@
+import { after, type Clock } from '../../../base/clock.js';
+import { pickRandom, type Random } from '../../../base/random.js';
+import { endsInTime, sleep } from '../../../base/time/waiting.js';
+import type { SimDevice, SimFleet } from '../devices/sim-fleet.js';
+import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
+import { findNewestFaults, hotAbove } from './newest-checker.js';
+
+/** The rule that `SimBoilers` needs on each node. */
+export const boilerRule = `
+name: boiler-hot
+from: /device/boiler/{device}/message/property/report
+each: device
+alarm: { raise: value.properties.t > ${hotAbove} }
+to: /boiler-hot/{device}
+`;
+
+const senders = 4;
+const patienceMs = 2500;
+
+interface Boiler {
+  readonly id: string;
+  readonly hasClock: boolean;
+  readonly reports: { readonly t: number; readonly ts?: number }[];
+  connection: SimDevice | undefined;
+}
+
+/**
+ * Boilers that give up a report which is not acknowledged in time, and send a newer one through another connection. They are silent after that, so
+ * nothing repairs what a late report does. Each second one has a clock, and also repeats old reports. The fleet needs `createTimedProtocol`.
+ */
+export class SimBoilers {
+  readonly #fleet: SimFleet;
+  readonly #findNodes: () => readonly string[];
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #boilers: Boiler[] = [];
+  readonly #sending: Promise<unknown>;
+  #isSending = true;
+
+  /** It begins at once. `findNodes` gives the nodes with a gateway. */
+  constructor(fleet: SimFleet, findNodes: () => readonly string[]) {
+    this.#fleet = fleet;
+    this.#findNodes = findNodes;
+    this.#clock = fleet.cluster.network.machine('clients').clock;
+    this.#random = fleet.cluster.simulator.random.fork('boilers');
+    this.#sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
+  }
+
+  /** Ends the reports. All faults MUST have ended. */
+  async stop(): Promise<void> {
+    this.#isSending = false;
+    await this.#fleet.cluster.settle(this.#sending);
+  }
+
+  /** Compares, after `stop`. */
+  async check(): Promise<string[]> {
+    const { cluster } = this.#fleet;
+    await cluster.pass(3000);
+    const node = cluster.node('a');
+    const { alarms } = await cluster.settle(clusterAlarms(node).list({ rule: 'boiler-hot', limit: 1000 }));
+    const ends = this.#boilers.map(async ({ id, reports }) => {
+      const { properties } = await node.devices.read(`boiler/${id}`);
+      const hasAlarm = alarms.some(({ key }) => key === id);
+      return { name: id, newest: reports.at(-1)?.t ?? Number.NaN, latest: properties['t'], hasAlarm };
+    });
+    return findNewestFaults(await cluster.settle(Promise.all(ends)));
+  }
+
+  async #sendAll(): Promise<void> {
+    while (this.#isSending) {
+      const { length } = this.#boilers;
+      const boiler: Boiler = { id: `b${length}`, hasClock: length % 2 === 1, reports: [], connection: undefined };
+      this.#boilers.push(boiler);
+      await this.#live(boiler);
+    }
+  }
+
+  async #live(boiler: Boiler): Promise<void> {
+    const random = this.#random;
+    let hasFailed = false;
+    for (let isKept = false; !isKept || (this.#isSending && !hasFailed); hasFailed ||= !isKept) {
+      const wasHot = (boiler.reports.at(-1)?.t ?? 0) > hotAbove;
+      const isHot = hasFailed ? !wasHot : random.below(3) === 0;
+      const t = (isHot ? 90 : 20) + boiler.reports.length / 1000;
+      const report = boiler.hasClock ? { t, ts: Math.floor(this.#clock.wallMs()) } : { t };
+      boiler.reports.push(report);
+      isKept = await this.#send(boiler, report);
+      await sleep(this.#clock, 100 + random.below(900));
+    }
+    if (boiler.hasClock) await this.#send(boiler, pickRandom(random, boiler.reports));
+  }
+
+  async #send(boiler: Boiler, report: object): Promise<boolean> {
+    boiler.connection ??= await this.#connect(boiler);
+    const { connection } = boiler;
+    if (connection === undefined) return false;
+    const sent = runAt(connection.node.parts.clock, () => connection.report(report));
+    if ((await endsInTime(this.#clock, patienceMs, sent)) && (await sent)) return true;
+    boiler.connection = undefined;
+    // A node may not notice for long that a device has gone.
+    if (this.#random.below(2) === 0) void runAt(connection.node.parts.clock, () => connection.close('lost'));
+    return false;
+  }
+
+  async #connect({ id }: Boiler): Promise<SimDevice | undefined> {
+    const node = pickRandom(this.#random, this.#findNodes());
+    const { clock } = this.#fleet.cluster.node(node).parts;
+    let isGivenUp = false;
+    const connecting = runAt(clock, () =>
+      isGivenUp ? undefined : this.#fleet.connect(node, `boiler/${id}`).subscribe(),
+    );
+    isGivenUp = !(await endsInTime(this.#clock, patienceMs, connecting));
+    return isGivenUp ? undefined : connecting;
+  }
+}
+
+/** Like bytes in a socket, the work waits for a node that is paused, and never runs on one that has died. */
+function runAt<T>(clock: Clock, work: () => T | Promise<T>): Promise<T> {
+  return new Promise((resolve) => void clock.setTimer(after(clock.now(), 1), () => resolve(work())));
+}

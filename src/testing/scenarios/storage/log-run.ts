@@ -1,0 +1,349 @@
+import { crc32 } from 'node:zlib';
+import { ClusterError } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
+import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../../../io/storage/log.js';
+import type { StateStore } from '../../../io/storage/state-store.js';
+import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { type DataFolder, openDataFolder } from '../../../io/storage/data-folder.js';
+import { type SimOutcome, toOutcome } from '../../sim-scenario.js';
+import { Simulator } from '../../simulator.js';
+import { SimHost } from '../../simulator-host.js';
+import { LogChecker, type LogSight, type SeenRecord } from './log-checker.js';
+import { StateChecker } from './state-checker.js';
+import { SimDisk } from '../../sim-disk.js';
+import { SimFiles } from '../../sim-files.js';
+
+/** What a seed draws besides ordinary crashes. */
+type Weather = 'crashes' | 'disk-errors' | 'full-disk' | 'lying-disk' | 'damage';
+
+/** One log of a run. */
+interface RunLog {
+  readonly name: string;
+  readonly options: LogOptions;
+  readonly checker: LogChecker;
+  log: Log | undefined;
+  isCleaning: boolean;
+}
+
+/** One process after the other writes to the same data folder; each ends in the middle of its work. */
+export class LogRun {
+  readonly #simulator: Simulator;
+  readonly #host: SimHost;
+  readonly #disk: SimDisk;
+  readonly #random: Random;
+  readonly #weather: Weather;
+  readonly #logs: readonly RunLog[];
+  readonly #stateChecker = new StateChecker();
+  readonly #faults: string[] = [];
+  readonly #counts = {
+    records: 0,
+    removed: 0,
+    changes: 0,
+    kills: 0,
+    powerFailures: 0,
+    closes: 0,
+    openingsEnded: 0,
+    gaps: 0,
+    cuts: 0,
+    refused: 0,
+    flips: 0,
+  };
+  #life = 0;
+  /** When the last process that was ready ended; infinity while it runs. */
+  #endedMs = Number.POSITIVE_INFINITY;
+
+  constructor(seed: number) {
+    this.#simulator = new Simulator({ seed });
+    this.#host = new SimHost('h', this.#simulator);
+    this.#random = this.#simulator.random.fork('log');
+    this.#disk = new SimDisk(this.#simulator, this.#simulator.random.fork('disk'));
+    this.#weather = weathers[seed % weathers.length] ?? 'crashes';
+    this.#logs = logKinds.map((options, index) => {
+      const name = `log ${index}`;
+      const isLying = this.#weather === 'lying-disk';
+      const keepsSafe = !isLying && (options.durability === 'synced' || this.#weather !== 'disk-errors');
+      const rules = { isCorrupt: this.#weather === 'damage', isLying, keepsSafe };
+      return {
+        name,
+        options,
+        checker: new LogChecker(`${name} ${options.durability ?? ''}`, rules),
+        log: undefined,
+        isCleaning: false,
+      };
+    });
+  }
+
+  async run(): Promise<SimOutcome> {
+    const lives = 3 + this.#random.below(4);
+    for (let life = 0; life < lives; life += 1) await this.#live();
+    this.#setFaults(false);
+    await this.#settle('the last opening', this.#open());
+    const faults = [
+      ...this.#faults,
+      ...this.#stateChecker.faults,
+      ...this.#logs.flatMap(({ checker }) => checker.faults),
+    ];
+    const { writeFaults, syncFaults, syncLies, full } = this.#disk.counts;
+    const counts = { ...this.#counts, writeFaults, syncFaults, syncLies, full };
+    return toOutcome(this.#simulator, faults, counts);
+  }
+
+  /** One process, from opening the folder to its end. */
+  async #live(): Promise<void> {
+    this.#setFaults(false);
+    for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#failToOpen();
+    const folder = await this.#settle('opening', this.#open());
+    if (folder === undefined) return;
+    this.#endedMs = Number.POSITIVE_INFINITY;
+    this.#setFaults(true);
+    const steps = 3 + this.#random.below(12);
+    for (let step = 0; step < steps; step += 1) {
+      for (const one of this.#logs) this.#work(one);
+      this.#change(folder.state);
+      if (this.#random.below(4) === 0) void this.#clean(this.#logs[this.#random.below(this.#logs.length)]);
+      await this.#simulator.runAsync(this.#random.below(30) / 10);
+    }
+    await this.#end(folder);
+  }
+
+  /** The process ends before it is ready: what it does to logs that were not closed must not harm them. */
+  async #failToOpen(): Promise<void> {
+    const opened = this.#open();
+    opened.catch((error: unknown) => this.#faults.push(`opening: ${String(error)}`));
+    await this.#simulator.runAsync(this.#random.below(200) / 10);
+    this.#counts.openingsEnded += 1;
+    this.#kill(this.#random.below(2) === 0);
+  }
+
+  #kill(isPowerFailure: boolean): void {
+    this.#endedMs = Math.min(this.#endedMs, this.#simulator.now());
+    this.#host.kill();
+    if (!isPowerFailure) {
+      this.#counts.kills += 1;
+      this.#disk.kill();
+      return;
+    }
+    this.#counts.powerFailures += 1;
+    this.#disk.failPower();
+    for (const { checker, options } of this.#logs) checker.powerFailed(this.#safeBeforeMs(options));
+    this.#stateChecker.powerFailed();
+  }
+
+  async #open(): Promise<DataFolder> {
+    this.#host.revive();
+    const random = this.#simulator.random.fork(`life ${(this.#life += 1)}`);
+    const folder = await openDataFolder({
+      files: new SimFiles(this.#disk),
+      clock: this.#host.clock,
+      logger: silentLogger,
+      metrics: noMetrics,
+      secrets: { randomBytes: (length) => Uint8Array.from({ length }, () => random.below(256)) },
+      checksum: crc32,
+    });
+    const isTrusted = this.#weather !== 'lying-disk' && this.#weather !== 'damage';
+    if (isTrusted) this.#stateChecker.opened(folder.state);
+    else this.#stateChecker.forgive(folder.state);
+    for (const one of this.#logs) {
+      one.log = await folder.logs.open(one.name, one.options);
+      one.isCleaning = false;
+      if (one.options.retention !== undefined) one.log.hold(1);
+      one.checker.opened(await this.#look(one.log), one.options.durability ?? 'synced');
+    }
+    return folder;
+  }
+
+  /** Reads a log from its beginning to its end. */
+  async #look(log: Log): Promise<LogSight> {
+    const reader = log.read(1);
+    const records: SeenRecord[] = [];
+    const gaps: { first: number; next: number }[] = [];
+    while (reader.position < log.end) await this.#read(reader, records, gaps);
+    reader.close();
+    this.#counts.gaps += gaps.length;
+    if (log.loss !== undefined) this.#counts.cuts += 1;
+    return { first: log.first, next: log.next, records, gaps, lostFrom: log.loss?.from };
+  }
+
+  async #read(reader: LogReader, records: SeenRecord[], gaps: { first: number; next: number }[]): Promise<void> {
+    const cursor = new RecordCursor();
+    for (const batch of await reader.next(1000 + this.#random.below(50_000))) {
+      if (batch.kind === 'gap') {
+        gaps.push(batch);
+        continue;
+      }
+      cursor.open(batch);
+      while (cursor.move()) {
+        const number = readValue(cursor.value);
+        const isRight = number !== undefined && cursor.topic === `/t/${number % 7}`;
+        if (isRight) records.push({ sequence: cursor.sequence, life: batch.life, number });
+        else this.#faults.push(`a wrong record at ${cursor.sequence}`);
+      }
+    }
+  }
+
+  #work(one: RunLog): void {
+    const { log, checker, options } = one;
+    if (log === undefined) return;
+    const count = this.#random.below(4) === 0 ? this.#random.below(100) : this.#random.below(4);
+    try {
+      for (let index = 0; index < count; index += 1) {
+        checker.append((number) => log.append({ topic: `/t/${number % 7}`, value: makeValue(number, this.#random) }));
+        this.#counts.records += 1;
+      }
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+      this.#counts.refused += 1;
+    }
+    const durability = this.#random.below(4) === 0 ? 'synced' : (options.durability ?? 'synced');
+    void this.#watch(checker, log.stored(durability), durability);
+  }
+
+  /** Deletes the records of one topic from the middle of a log, while everything else goes on. */
+  async #clean(one: RunLog | undefined): Promise<void> {
+    if (one?.log?.clean === undefined || one.isCleaning) return;
+    const { log, checker } = one;
+    one.isCleaning = true;
+    const isNeeded = (topic: string, sequence: number): boolean => {
+      if (topic === '/t/0') checker.unneeded(sequence);
+      return topic !== '/t/0';
+    };
+    const life = this.#life;
+    try {
+      for (let at: number | undefined = 1; at !== undefined;) {
+        const cleaned: CleanedRecords | undefined = await log.clean?.(at, isNeeded);
+        this.#counts.removed += cleaned?.removed ?? 0;
+        at = cleaned?.next;
+      }
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+    }
+    if (life === this.#life) one.isCleaning = false;
+  }
+
+  /** Changes some of a few keys. */
+  #change(state: StateStore): void {
+    const checker = this.#stateChecker;
+    const changes = Array.from({ length: 1 + this.#random.below(4) }, () => {
+      const place = { table: `t${this.#random.below(2)}`, key: `k${this.#random.below(10)}` };
+      const value = Uint8Array.of(checker.count, checker.count >> 8);
+      return this.#random.below(4) === 0 ? place : { ...place, value };
+    });
+    try {
+      state.write(changes);
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+      this.#counts.refused += 1;
+      return;
+    }
+    checker.wrote(changes);
+    this.#counts.changes += 1;
+    void this.#watchState(state, this.#random.below(2) === 0 ? 'written' : 'synced');
+  }
+
+  async #watchState(state: StateStore, durability: 'written' | 'synced'): Promise<void> {
+    const { count } = this.#stateChecker;
+    try {
+      await state.stored(durability);
+      this.#stateChecker.stored(count, durability);
+    } catch (error) {
+      ignoreDiskFault(error);
+    }
+  }
+
+  /** Tells the checker what becomes of the records up to here. A killed process hears nothing. */
+  async #watch(checker: LogChecker, stored: Promise<void>, durability: Durability): Promise<void> {
+    const before = checker.count;
+    try {
+      await stored;
+      checker.stored(before, durability, this.#simulator.now());
+    } catch {
+      checker.refused(before);
+    }
+  }
+
+  async #end(folder: DataFolder): Promise<void> {
+    const way = this.#random.below(5);
+    if (way === 0) {
+      this.#counts.closes += 1;
+      this.#setFaults(false);
+      await this.#settle('closing', folder.close().catch(ignoreDiskFault));
+    } else {
+      this.#kill(way > 1);
+    }
+    if (this.#weather === 'damage') this.#flipBits();
+  }
+
+  /**
+   * A log with intervals loses what came since the last sync, which may have taken its time. A process that ended does not sync any more; the
+   * next one does when it opens the log.
+   */
+  #safeBeforeMs({ durability, syncIntervalMs = 1000 }: LogOptions): number {
+    if (durability !== 'interval' || this.#weather !== 'crashes') return 0;
+    return this.#endedMs - syncIntervalMs - 10 * this.#disk.faults.delayMaxMs;
+  }
+
+  #flipBits(): void {
+    const paths = this.#disk.names.filePaths.filter((path) => path.startsWith('logs/'));
+    const path = paths[this.#random.below(Math.max(1, paths.length))];
+    if (path === undefined) return;
+    const file = this.#disk.names.file(path);
+    this.#counts.flips += 1;
+    file.flipBit(this.#random.below(Math.max(1, file.size * 8)));
+    if (this.#random.below(4) === 0) file.breakBlock(this.#random.below(file.size + 1));
+  }
+
+  #setFaults(isOn: boolean): void {
+    const { faults } = this.#disk;
+    const is = (weather: Weather): boolean => isOn && this.#weather === weather;
+    faults.delayMaxMs = this.#random.below(5) === 0 ? 20 : 1;
+    faults.writeFailPercent = is('disk-errors') ? this.#random.below(10) : 0;
+    faults.syncFailPercent = is('disk-errors') ? this.#random.below(20) : 0;
+    faults.syncLiePercent = is('lying-disk') ? 50 : 0;
+    faults.totalBytes = is('full-disk') ? this.#disk.names.usedBytes + this.#random.below(200_000) : 2 ** 40;
+  }
+
+  async #settle<T>(what: string, promise: Promise<T>): Promise<T | undefined> {
+    try {
+      return await this.#simulator.settle(promise, 60_000);
+    } catch (error) {
+      this.#faults.push(`${what}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+      return undefined;
+    }
+  }
+}
+
+/** Closing a log whose last records could not be stored says so. */
+function ignoreDiskFault(error: unknown): void {
+  if (!(error instanceof ClusterError && error.code.startsWith('disk-'))) throw error;
+}
+
+const weathers: readonly Weather[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
+
+/** Small files, so that a short run has several. A log with a limit holds everything, so nothing may be deleted from it. */
+const small = { fileBytes: 0x4000 };
+const logKinds: readonly LogOptions[] = [
+  { durability: 'synced', ...small },
+  { durability: 'synced', retention: { bytes: 0x2_0000 }, damage: 'cut' },
+  { durability: 'interval', syncIntervalMs: 20, ...small },
+  { durability: 'written', ...small },
+];
+
+/** A value that says which record it is and can be checked as a whole. */
+function makeValue(number: number, random: Random): Uint8Array {
+  const length = 4 + (random.below(50) === 0 ? random.below(20_000) : random.below(100));
+  const value = new Uint8Array(length);
+  for (let index = 4; index < length; index += 1) value[index] = number + index;
+  new DataView(value.buffer).setUint32(0, number);
+  return value;
+}
+
+function readValue(value: Uint8Array): number | undefined {
+  if (value.length < 4) return undefined;
+  const number = new DataView(value.buffer, value.byteOffset).getUint32(0);
+  for (let index = 4; index < value.length; index += 1) {
+    if (value[index] !== ((number + index) & 0xff)) return undefined;
+  }
+  return number;
+}

@@ -1,0 +1,45 @@
+import type { StreamEvent } from '../../../state/streams/api.js';
+
+/** Knows each receipt of a replicated stream and what its consumer got, and judges what a reader finds. */
+export class CopiesChecker {
+  /** The sequence of each value that got a receipt or was handled. */
+  readonly #promised = new Map<unknown, number | undefined>();
+  readonly #handled = new Set<unknown>();
+
+  get promised(): number {
+    return this.#promised.size;
+  }
+
+  /** A receipt of an edge names no sequence of the stream. */
+  acknowledge(value: unknown, sequence?: number): void {
+    this.#promised.set(value, this.#promised.get(value) ?? sequence);
+  }
+
+  handle({ value, sequence }: StreamEvent): void {
+    this.#handled.add(value);
+    this.acknowledge(value, sequence);
+  }
+
+  /** Returns what is wrong. With `keepsSequences`, no merge may have moved a record. */
+  judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
+    const faults: string[] = [];
+    const found = new Map<unknown, number>();
+    let lastOfEdge = -1;
+    for (const { value, sequence, edge } of events) {
+      if (found.has(value)) faults.push(`${String(value)} is there twice`);
+      if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
+      found.set(value, sequence);
+      if (edge === undefined || !keepsSequences) continue;
+      if (Number(value) < lastOfEdge) faults.push(`${String(value)} of the edge came after ${lastOfEdge}`);
+      lastOfEdge = Number(value);
+    }
+    for (const [value, sequence] of this.#promised) {
+      const now = found.get(value);
+      if (now === undefined) faults.push(`${String(value)} was confirmed and is missing`);
+      else if (keepsSequences && now !== (sequence ?? now)) {
+        faults.push(`${String(value)} was record ${sequence} and is ${now}`);
+      }
+    }
+    return faults.slice(0, 10);
+  }
+}

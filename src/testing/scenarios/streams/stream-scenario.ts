@@ -1,0 +1,124 @@
+import { pickRandom } from '../../../base/random.js';
+import type { EventStream } from '../../../state/streams/api.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
+import { StreamChecker } from './stream-checker.js';
+import { ChaosRun } from '../../chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
+
+/**
+ * Nodes that define the same stream, append to it and share the work of a consumer, while nodes and network fail. Both halves of a partition may have
+ * a leader of the stream. In the end there is one, with every acknowledged record once, and each was handled.
+ */
+export const streamScenario: SimScenario = {
+  name: 'streams',
+  summary:
+    'a stream and its consumer: kills, power failures, slow disks, flapping, two leaders; then one leader with every record, all handled',
+  run: (seed) => new StreamRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'] as const;
+const twoLeaders = 'two nodes defined the same stream';
+const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
+const chaosSteps = 14;
+/** Longest time after the faults until everything was handled: pauses between deliveries grow. */
+const calmMaxMs = 300_000;
+const consumerOptions = { ackWaitMs: 5000, retryMs: 100, retryMaxMs: 2000, attemptsMax: 1000 } as const;
+
+class StreamRun {
+  readonly #run: ChaosRun;
+  readonly #checker = new StreamChecker();
+  readonly #consuming = new WeakSet<EventStream>();
+
+  constructor(seed: number) {
+    this.#run = new ChaosRun(seed, names, [...strikes, ...grayFailures, 'twoLeaders', 'failedHandlers']);
+  }
+
+  async run(): Promise<SimOutcome> {
+    for (const name of names) await this.#start(name);
+    // In some runs the stream is defined in both halves of a cluster.
+    if (this.#run.random.below(2) === 0) this.#run.strike('partitions', 'b');
+    await this.#run.cluster.pass(this.#run.random.below(30_000));
+    for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
+    await this.#run.heal((name) => this.#start(name));
+    for (const name of names) this.#use(name, 1);
+    this.#run.faults.push(...(await this.#run.untilRight(5000, calmMaxMs, () => this.#judge())));
+    await this.#run.stopAll();
+    const { appended, acknowledged } = this.#checker;
+    return this.#run.outcome({ appended, acknowledged });
+  }
+
+  async #start(name: string): Promise<void> {
+    const count = (text: string): void => {
+      if (text.startsWith(twoLeaders)) this.#run.count('twoLeaders');
+    };
+    const options = { data: 'data', logger: { error: count, warn: count, info: count, debug: () => undefined } };
+    await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, options));
+  }
+
+  async #disturb(): Promise<void> {
+    const { cluster, random } = this.#run;
+    for (const name of cluster.running) this.#use(name, random.below(20));
+    await cluster.pass(random.below(3000));
+    const name = pickRandom(random, names);
+    const kind = pickRandom(random, ['start', 'start', ...strikes, ...grayFailures] as const);
+    let repair: (() => void) | undefined;
+    if (kind === 'slowDisk' || kind === 'flapping') {
+      this.#run.count(kind);
+      repair = beginGrayFailure(cluster, name, kind, random);
+      for (const running of cluster.running) this.#use(running, random.below(20));
+    } else if (kind !== 'start') this.#run.strike(kind, name);
+    else if (!cluster.running.includes(name)) await this.#start(name);
+    await cluster.pass(200 + random.below(20_000));
+    repair?.();
+  }
+
+  /** Appends without waiting, and takes part in the consumer: what happens meanwhile decides which receipts come. */
+  #use(name: string, count: number): void {
+    if (!this.#run.cluster.running.includes(name)) return;
+    const { streams } = this.#run.cluster.node(name);
+    const use = async (): Promise<void> => {
+      const stream: EventStream = await streams.define('jobs');
+      this.#consume(stream);
+      for (let index = 0; index < count; index += 1) {
+        const number = this.#checker.next();
+        // A refused record is one that the stream need not have.
+        void stream.append(number, { key: `${number % 5}` }).then(
+          () => this.#checker.acknowledge(number),
+          () => undefined,
+        );
+      }
+    };
+    use().catch(() => undefined);
+  }
+
+  #consume(stream: EventStream): void {
+    // A node has the same object each time.
+    if (this.#consuming.has(stream)) return;
+    this.#consuming.add(stream);
+    stream.consumer('worker', consumerOptions).handle(({ value }) => {
+      if (this.#run.random.below(10) === 0) {
+        this.#run.count('failedHandlers');
+        throw new Error('a simulated fault of a handler');
+      }
+      this.#checker.handle(value);
+    });
+  }
+
+  async #judge(): Promise<readonly string[]> {
+    const looks = Promise.all(names.map((name) => this.#look(name)));
+    return (await this.#run.attempt('reading the stream', looks))?.flat() ?? ['the stream cannot be read'];
+  }
+
+  /** What a node sees of the stream. */
+  async #look(name: string): Promise<readonly string[]> {
+    const values: unknown[] = [];
+    try {
+      const { streams } = this.#run.cluster.node(name);
+      const stream = await streams.open('jobs');
+      for await (const { value } of stream.read({ untilNow: true, onGap: () => undefined })) values.push(value);
+    } catch (error) {
+      return [`${name} cannot read the stream: ${String(error)}`];
+    }
+    return this.#checker.judge(values).map((fault) => `${name}: ${fault}`);
+  }
+}

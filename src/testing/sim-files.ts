@@ -1,0 +1,161 @@
+import { ClusterError } from '../base/errors.js';
+import type { DiskSpace, FileEntry, Files, OpenFile } from '../io/storage/files.js';
+import type { SimDisk } from './sim-disk.js';
+import { SimFile } from './sim-file.js';
+
+/** The data folder of a simulated disk, as one process sees it. */
+export class SimFiles implements Files {
+  readonly #disk: SimDisk;
+
+  constructor(disk: SimDisk) {
+    this.#disk = disk;
+  }
+
+  async lock(): Promise<() => Promise<void>> {
+    const { life } = this.#disk;
+    const unlock = await this.#disk.perform(() => this.#disk.lock(life));
+    return () => Promise.resolve(unlock());
+  }
+
+  list(folder: string): Promise<readonly FileEntry[]> {
+    const { names } = this.#disk;
+    return this.#withOpenFile(() =>
+      names.in(folder).map((name) => {
+        const path = folder === '' ? name : `${folder}/${name}`;
+        return { name, bytes: names.isFile(path) ? names.file(path).size : 0 };
+      }),
+    );
+  }
+
+  open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
+    const { names } = this.#disk;
+    return this.#withOpenFile(() => {
+      if (mode === 'create') {
+        if (names.has(path)) throw new ClusterError('disk-failed', `${path} exists`);
+        const folder = path.slice(0, Math.max(0, path.lastIndexOf('/')));
+        if (!names.has(folder)) throw new ClusterError('not-found', `there is no ${folder}`);
+        names.set(path, new SimFile());
+      }
+      if (!names.has(path)) throw new ClusterError('not-found', `there is no ${path}`);
+      return new SimOpenFile(this.#disk, names.file(path));
+    });
+  }
+
+  makeFolder(path: string): Promise<void> {
+    const { names } = this.#disk;
+    return this.#disk.perform(() => {
+      let folder = '';
+      for (const name of path.split('/')) {
+        folder = folder === '' ? name : `${folder}/${name}`;
+        if (!names.has(folder)) names.set(folder, undefined);
+      }
+    });
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    const { names } = this.#disk;
+    return this.#disk.perform(() => {
+      if (!names.has(from)) throw new ClusterError('not-found', `there is no ${from}`);
+      names.set(to, names.file(from));
+      names.delete(from);
+    });
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#disk.perform(() => this.#disk.names.delete(path));
+  }
+
+  syncFolder(path: string): Promise<void> {
+    return this.#withOpenFile((share) => {
+      if (share === 1) this.#disk.names.sync(path);
+    });
+  }
+
+  space(): Promise<DiskSpace> {
+    const { freeBytes, faults } = this.#disk;
+    return this.#disk.perform(() => ({ freeBytes, totalBytes: faults.totalBytes }));
+  }
+
+  #withOpenFile<T>(work: (share: number) => T): Promise<T> {
+    return this.#disk.perform((share) => {
+      if (this.#disk.faults.lacksOpenFiles === true) throw new ClusterError('disk-failed', 'too many open files');
+      return work(share);
+    });
+  }
+}
+
+class SimOpenFile implements OpenFile {
+  readonly #disk: SimDisk;
+  readonly #file: SimFile;
+
+  constructor(disk: SimDisk, file: SimFile) {
+    this.#disk = disk;
+    this.#file = file;
+  }
+
+  read(into: Uint8Array, at: number): Promise<number> {
+    return this.#disk.perform(() => {
+      if (!this.#file.canRead(at, into.length)) throw new ClusterError('disk-failed', 'a block cannot be read');
+      return this.#file.read(into, at);
+    });
+  }
+
+  write(parts: readonly Uint8Array[], at: number): Promise<void> {
+    const { counts, faults } = this.#disk;
+    counts.writes += 1;
+    return this.#disk.perform((share) => {
+      const bytes = joined(parts);
+      const isFull = at + bytes.length - this.#file.size > this.#disk.freeBytes;
+      const isFaulty = this.#disk.happens(faults.writeFailPercent);
+      const done = isFull || isFaulty ? 0.5 : share;
+      this.#file.write(done === 1 ? bytes : bytes.subarray(0, Math.floor(bytes.length * done)), at);
+      if (isFull) counts.full += 1;
+      else if (isFaulty) counts.writeFaults += 1;
+      if (isFull) throw new ClusterError('disk-full', 'no space left on the simulated disk');
+      if (isFaulty) throw new ClusterError('disk-failed', 'a simulated write failed');
+    });
+  }
+
+  sync(): Promise<void> {
+    const { counts, faults } = this.#disk;
+    counts.syncs += 1;
+    const sectors = this.#file.takeDirty();
+    return this.#disk.perform((share) => {
+      if (share < 1) {
+        this.#file.putBack(sectors);
+      } else if (this.#disk.happens(faults.syncLiePercent)) {
+        counts.syncLies += 1;
+      } else if (this.#disk.happens(faults.syncFailPercent)) {
+        // The system takes the pages for written all the same: nothing brings them to the disk any more.
+        counts.syncFaults += 1;
+        throw new ClusterError('disk-failed', 'a simulated sync failed');
+      } else {
+        this.#file.makeSafe(sectors);
+      }
+    });
+  }
+
+  size(): Promise<number> {
+    return this.#disk.perform(() => this.#file.size);
+  }
+
+  isRemoved(): Promise<boolean> {
+    return Promise.resolve(!this.#disk.names.hasFile(this.#file));
+  }
+
+  close(): Promise<void> {
+    return this.#disk.perform(() => undefined);
+  }
+}
+
+function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const [only] = parts;
+  if (only !== undefined && parts.length === 1) return only;
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    bytes.set(part, at);
+    at += part.length;
+  }
+  return bytes;
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import type { Arrival } from '../../../../src/testing/scenarios/bridges/sim-target.js';
+import { addsUp, findArrivalFaults } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
+import { itAccepts, itRefuses } from '../../checker-cases.js';
+
+describe('testing/scenarios/bridges/bridge-checker', () => {
+  itAccepts('each message in order, also with a repetition', () =>
+    findArrivalFaults([arrival(1), arrival(2), arrival(1)], [1, 2], true),
+  );
+  itAccepts('another order where none is promised', () => findArrivalFaults([arrival(2), arrival(1)], [1, 2], false));
+  itRefuses('another order', /1 came too late/, () => findArrivalFaults([arrival(2), arrival(1)], [1, 2], true));
+  itRefuses('a lost message', /2 is lost/, () => findArrivalFaults([arrival(1)], [1, 2], true));
+  itRefuses('a repetition with another id', /another id/, () =>
+    findArrivalFaults([arrival(1), arrival(1, 'other')], [1], true),
+  );
+  itRefuses('two messages with one id', /same id/, () =>
+    findArrivalFaults([arrival(1), arrival(2, '1')], [1, 2], true),
+  );
+
+  it('refuses counters that do not add up, or are negative', () => {
+    const dropped = { refused: 1, 'too-large': 0, attempts: 0, mapping: 0, 'queue-limit': 0, damaged: 0 };
+    const right = { taken: 4, delivered: 1, waiting: 1, inFlight: 1, dropped, repeated: 9 };
+    assert.deepEqual([right, { ...right, taken: 5 }, { ...right, delivered: 3, waiting: -1 }].map(addsUp), [
+      true,
+      false,
+      false,
+    ]);
+  });
+});
+
+function arrival(value: number, id = String(value)): Arrival {
+  const text = String(value);
+  const packet = { cmd: 'publish', topic: 't', payload: text, qos: 1, dup: false, retain: false } as const;
+  return { target: 'cloud', atMs: 0, from: 'a', id, text, packet };
+}

@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict';
+import { busScenario } from '../../../../src/testing/scenarios/bus/bus-scenario.js';
+
+describe('testing/bus', function busRuns() {
+  this.timeout(120_000);
+
+  it('waits for a slow lossless subscription before it judges @slow', async () => {
+    assert.deepEqual((await busScenario.run(7229)).faults, []);
+  });
+
+  it('runs one seed the same way twice @slow', async () => {
+    const [first, second] = [await busScenario.run(3), await busScenario.run(3)];
+    assert.equal(first.fingerprint, second.fingerprint);
+    assert.deepEqual(first.counts, second.counts);
+  });
+});

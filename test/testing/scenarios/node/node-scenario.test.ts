@@ -1,0 +1,11 @@
+import assert from 'node:assert/strict';
+import { nodeScenario } from '../../../../src/testing/scenarios/node/node-scenario.js';
+
+describe('testing/scenarios/node/node-scenario', function () {
+  this.timeout(60_000);
+
+  it('keeps no link whose hello named an epoch that the node has raised meanwhile', async () => {
+    // With this seed, a node of a fixed list starts with an earlier clock while it and a stalled peer dial each other.
+    assert.deepEqual((await nodeScenario.run(111)).faults, []);
+  });
+});

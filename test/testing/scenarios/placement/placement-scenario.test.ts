@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.js';
+import { placementScenario } from '../../../../src/testing/scenarios/placement/placement-scenario.js';
+
+describe('the scenario placement', function scenario() {
+  this.timeout(120_000);
+
+  it('passes the seed 0, which `npm run sim` leaves out @slow', async () => {
+    assert.deepEqual((await placementScenario.run(0)).faults, []);
+  });
+
+  it('merges the slots of an owner whose only linked node has left', async () => {
+    assert.deepEqual((await placementScenario.run(4588)).faults, []);
+  });
+
+  it('merges the records of a node that follows an owner which has given in @slow', async () => {
+    assert.deepEqual((await placementScenario.run(8555)).faults, []);
+  });
+
+  it('fails no call in a rolling restart after a cut link has recovered @slow', async () => {
+    assert.deepEqual((await placementScenario.run(7904)).faults, []);
+  });
+
+  it('gives the same run for the same seed @slow', async () => {
+    assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
+  });
+
+  it('has a checker that finds old state, returned records, two owners and old tokens', () => {
+    const checker = new PlacementChecker(() => 0);
+    const early = checker.begin('k');
+    checker.begin('k')([1]);
+    early([]);
+    checker.fenced(0, 'a', 2);
+    assert.equal(checker.faults.length, 0);
+    checker.begin('k')([]);
+    checker.beginDeletion('k')();
+    checker.begin('k')([1]);
+    checker.served(0, ['a', 'b']);
+    checker.fenced(0, 'b', 2);
+    assert.match(checker.faults.join(), /lacks 1.*is back.*a and b.*token 2/);
+  });
+});

@@ -1,0 +1,10 @@
+import assert from 'node:assert/strict';
+import { registryScenario } from '../../../../src/testing/scenarios/registry/registry-scenario.js';
+
+describe('testing/registry/registry-scenario', function scenario() {
+  this.timeout(120_000);
+
+  it('runs one seed the same way twice @slow', async () => {
+    assert.deepEqual(await registryScenario.run(2), await registryScenario.run(2));
+  });
+});

@@ -1,0 +1,46 @@
+import { ClusterError } from '../../../../src/base/errors.js';
+import { CallChecker } from '../../../../src/testing/scenarios/rpc/call-checker.js';
+import { itAccepts, itRefuses } from '../../checker-cases.js';
+
+describe('testing/scenarios/rpc/call-checker', () => {
+  const idle = { name: 'a', made: 0, served: 0 };
+  const quiet = { open: 0, nodes: [idle, { ...idle, name: 'b' }], streams: 4, itemsWithoutCredit: 0 };
+  itAccepts('calls that end in time and leave nothing', () =>
+    judge((checker) => {
+      checker.ran(1);
+      checker.ran(2);
+      checker.gotItem(1, 0);
+      checker.rejected('once', new ClusterError('link-lost', 'lost'));
+      checker.settled('once', 100, 100);
+      checker.judgeRemains(quiet);
+    }),
+  );
+  itRefuses('a method that runs twice', /ran 2 times/, () =>
+    judge((checker) => {
+      checker.ran(1);
+      checker.ran(1);
+    }),
+  );
+  itRefuses('a missing item', /item 3 after 1/, () => judge((checker) => checker.gotItem(3, 1)));
+  itRefuses('a repeated item', /item 1 after 1/, () => judge((checker) => checker.gotItem(1, 1)));
+  itRefuses('a late end', /took 126 ms/, () => judge((checker) => checker.settled('once', 126, 100)));
+  itRefuses('an error without a code', /threw/, () => judge((checker) => checker.rejected('once', new Error('plain'))));
+  itRefuses('a call that never ends', /never settled/, () =>
+    judge((checker) => checker.judgeRemains({ ...quiet, open: 1 })),
+  );
+  itRefuses('a call that a node still holds', /a still has/, () =>
+    judge((checker) => checker.judgeRemains({ ...quiet, nodes: [{ ...idle, served: 1 }], streams: 0 })),
+  );
+  itRefuses('a stream that stays open', /5 streams/, () =>
+    judge((checker) => checker.judgeRemains({ ...quiet, streams: 5 })),
+  );
+  itRefuses('an item without credit', /without credit/, () =>
+    judge((checker) => checker.judgeRemains({ ...quiet, itemsWithoutCredit: 1 })),
+  );
+});
+
+function judge(play: (checker: CallChecker) => void): readonly string[] {
+  const checker = new CallChecker(() => 0);
+  play(checker);
+  return checker.faults;
+}
