@@ -159,6 +159,8 @@ function listSlowGates(): Gate[] {
 }
 
 function groupOf(path: string): string {
+  // CI runs the slow tests of `state/`, and these are about it.
+  if (/^test\/testing\/scenarios\/(?:registry|sinks|placement|streams)\//.test(path)) return 'state';
   return /^test\/((?:features\/)?[^/]+)\//.exec(path)?.[1] ?? dirname(path);
 }
 

@@ -12,7 +12,7 @@ const collections = new Set(['io', 'cluster', 'state', 'features']);
  */
 export function findAffected(changed: readonly string[], tests: ReadonlyMap<string, string>): string[] {
   const paths = [...tests.keys()];
-  const folders = changed.flatMap((path) => findTestFolder(path, paths) ?? []);
+  const folders = changed.flatMap((path) => listTestFolders(path, paths));
   return paths.filter(
     (path) => folders.some((folder) => path.startsWith(folder)) || usesChanged(path, tests.get(path) ?? '', changed),
   );
@@ -62,11 +62,12 @@ function usesChanged(path: string, text: string, changed: readonly string[]): bo
 }
 
 /** A part without tests of its own gets those of its collection. */
-function findTestFolder(path: string, tests: readonly string[]): string | undefined {
-  if (path.endsWith('.md')) return 'test/docs/';
+function listTestFolders(path: string, tests: readonly string[]): string[] {
+  if (path.endsWith('.md')) return ['test/docs/'];
   const [root, part, inner] = posix.dirname(path).split('/');
   const isFixture = root === 'test' && !path.endsWith('.test.ts');
-  if (part === undefined || (root !== 'src' && !isFixture)) return undefined;
+  if (part === undefined || (root !== 'src' && !isFixture)) return [];
+  if (!collections.has(part)) return [`test/${part}/`];
   const own = `test/${part}/${inner}/`;
-  return collections.has(part) && tests.some((test) => test.startsWith(own)) ? own : `test/${part}/`;
+  return [tests.some((test) => test.startsWith(own)) ? own : `test/${part}/`, `test/testing/scenarios/${inner}/`];
 }

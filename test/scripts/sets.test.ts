@@ -59,6 +59,13 @@ describe('the tests of a change', () => {
     assert.deepEqual(findAffected(['test/features/rules/rule-fixture.ts'], tests), [window, notify]);
   });
 
+  it('include those of the scenarios of a changed feature', () => {
+    const scenario = 'test/testing/scenarios/rules/rules-checker.test.ts';
+    const only = new Map([[scenario, '']]);
+    assert.deepEqual(findAffected(['src/features/rules/start.ts'], only), [scenario]);
+    assert.deepEqual(findAffected(['src/features/jobs/start.ts'], only), []);
+  });
+
   it('include those of other folders that import the file', () => {
     assert.deepEqual(findAffected(['src/base/collections/queue.ts'], tests), [queue, will]);
   });
