@@ -1,7 +1,7 @@
 import { must } from '../../base/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
-import { orderHeader } from '../../base/report-order.js';
+import { orderHeader } from '../devices/api/machine/report-order.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';

@@ -1,4 +1,4 @@
-import type { ReportOrder } from '../../base/report-order.js';
+import type { ReportOrder } from './api/machine/report-order.js';
 import type { CancelToken } from '../../base/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { orderHeader } from '../../base/report-order.js';
+import { orderHeader } from '../devices/api/machine/report-order.js';
 import type { RuleMessage } from './api.js';
 
 /** The header that counts the rules that an event has passed. */

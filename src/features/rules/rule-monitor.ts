@@ -9,7 +9,7 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 import { findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { Concern, Concerns } from '../../host/concerns.js';
-import { skewMsMax } from '../../base/report-order.js';
+import { skewMsMax } from '../devices/api/machine/report-order.js';
 import { copyText } from '../../base/text.js';
 import { KeyLimit, WindowLimit } from '../../base/time/rate-limit.js';
 import { findMissingField } from '../../expression/missing-fields.js';

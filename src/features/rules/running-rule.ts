@@ -2,7 +2,7 @@ import { must } from '../../base/assert.js';
 import { CancelSource } from '../../base/cancel.js';
 import { after, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { findOrder } from '../../base/report-order.js';
+import { findOrder } from '../devices/api/machine/report-order.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { FoundLag } from '../../host/lags.js';
 import { createJudge, type Verdict } from './event-judge.js';

@@ -1,4 +1,4 @@
-import { advance, type Meter, undo } from '../../../src/base/meter.js';
+import { advance, type Meter, undo } from '../../../src/features/history/api/machine/meter.js';
 import { pickRandom, type Random } from '../../../src/base/random.js';
 
 /** A reading of a meter. */

@@ -6,7 +6,7 @@ import { devicesContract } from '../operations.js';
 import { nameToRef } from '../directory/device-name.js';
 import { loadDevices } from './directory.js';
 import { askForLabels } from './follow-labels.js';
-import type { OrderedValues } from '../../../base/report-order.js';
+import type { OrderedValues } from './machine/report-order.js';
 
 export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
 export { findOwnRow } from '../tenant-calls.js';

@@ -1,6 +1,6 @@
 import { mergeByPath } from '../../../base/value-paths.js';
 import type { DeviceLogEntry } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
+import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 
 /** The last value of a property. A partial one has only the fields that have changed since an earlier value. */
 export type LastValue = [

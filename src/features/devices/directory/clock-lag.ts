@@ -1,4 +1,4 @@
-import { liveLagMs } from '../../../base/report-order.js';
+import { liveLagMs } from '../api/machine/report-order.js';
 
 /** This many reports with one lag, over this time, come from a clock that is wrong. Those of a backlog catch up, and a repeated one falls back. */
 const steadyCountMin = 3;

@@ -6,7 +6,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
-import { findOrder, orderHeader } from '../../../base/report-order.js';
+import { findOrder, orderHeader } from '../api/machine/report-order.js';
 import { findGoodValues } from './good-values.js';
 import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';

@@ -6,7 +6,7 @@ import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
-import { createOrder, type ReportOrder } from '../../../base/report-order.js';
+import { createOrder, type ReportOrder } from '../api/machine/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort, KeptReport } from '../api.js';
 import { ClockLag } from './clock-lag.js';
 import { nameToRef, refToName } from './device-name.js';

@@ -45,7 +45,7 @@ import type {
 } from '../api.js';
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
-import type { OrderedValues } from '../../../base/report-order.js';
+import type { OrderedValues } from '../api/machine/report-order.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';

@@ -7,7 +7,7 @@ import { sleep, waitFor } from '../../../base/time/waiting.js';
 import { hasFields } from '../../../base/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { KeptReport } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
+import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,

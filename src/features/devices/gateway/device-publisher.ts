@@ -13,7 +13,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import type { KeptReport } from '../api.js';
-import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../base/report-order.js';
+import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';

@@ -1,4 +1,4 @@
-import { skewMsMax } from '../../../base/report-order.js';
+import { skewMsMax } from '../api/machine/report-order.js';
 import { findEpochMs } from '../../../base/time/epoch.js';
 import type { DecodedItem } from '../api/device.js';
 import type { Products } from '../api/node-products.js';

@@ -1,4 +1,4 @@
-import { advance, isNear, type Meter, undo } from '../../../base/meter.js';
+import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
 import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.js';

@@ -1,4 +1,4 @@
-import type { ReportOrder } from '../../../base/report-order.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import { hasFields, keyToPath } from '../../../base/value-paths.js';
 import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';

@@ -13,7 +13,12 @@ import { eachRetained } from '../../broker/api/each-retained.js';
 import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
-import { isOlderValue, type OrderedValues, orderHeader, orderToHeader } from '../../../base/report-order.js';
+import {
+  isOlderValue,
+  type OrderedValues,
+  orderHeader,
+  orderToHeader,
+} from '../../devices/api/machine/report-order.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
 

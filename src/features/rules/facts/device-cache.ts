@@ -7,7 +7,7 @@ import { copyText } from '../../../base/text.js';
 import { nextTurn, sleep } from '../../../base/time/waiting.js';
 import { hasFields } from '../../../base/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
-import type { ReportOrder } from '../../../base/report-order.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import {
   findReportMs,

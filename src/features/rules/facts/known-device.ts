@@ -10,7 +10,7 @@ import {
   toLastValue,
 } from '../../devices/api/device-facts.js';
 import type { ProductModel } from '../../devices/api/product.js';
-import type { ReportOrder } from '../../../base/report-order.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { textToValue } from '../cluster/text-to-value.js';
 import { reportEnd } from './fact-names.js';

@@ -5,7 +5,7 @@ import { every } from '../../../base/time/every.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { sleep, waitUntil } from '../../../base/time/waiting.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import { findOrder } from '../../../base/report-order.js';
+import { findOrder } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';

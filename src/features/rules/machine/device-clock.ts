@@ -1,5 +1,5 @@
 import { hashText } from '../../../base/hash.js';
-import { findOrder, isOlder } from '../../../base/report-order.js';
+import { findOrder, isOlder } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { KeyState, Reading } from './key-state.js';
 import { dayMs } from './window-calendar.js';

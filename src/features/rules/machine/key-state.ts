@@ -1,5 +1,5 @@
 import { dataDepthMax, isData, toOwnData, isMap, isSet } from '../../../base/data.js';
-import type { ReportOrder } from '../../../base/report-order.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 

@@ -1,4 +1,4 @@
-import { advance, type Meter, undo } from '../../../base/meter.js';
+import { advance, type Meter, undo } from '../../history/api/machine/meter.js';
 import type { Aggregate } from './aggregates.js';
 import type { KeyState } from './key-state.js';
 

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
-import { skewMsMax } from '../../../base/report-order.js';
+import { skewMsMax } from '../../devices/api/machine/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';

@@ -1,6 +1,6 @@
 import { ByteWriter, sameBytes } from '../../../base/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { orderHeader } from '../../../base/report-order.js';
+import { orderHeader } from '../../devices/api/machine/report-order.js';
 import { readField } from '../../../base/errors.js';
 import { findMissingField } from '../../../expression/missing-fields.js';
 import { findReading } from '../machine/device-clock.js';

@@ -8,7 +8,7 @@ import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { SinkRole } from '../../../state/sinks/api.js';
-import type { ReportOrder } from '../../../base/report-order.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
+import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
 import { keyCostBytes } from '../scheduling/node-turn.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';

@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { copyText } from '../../../base/text.js';
-import { skewMsMax } from '../../../base/report-order.js';
+import { skewMsMax } from '../../devices/api/machine/report-order.js';
 import { isOlderReading, limitArrival } from '../machine/device-clock.js';
 import type { KeyState, Reading } from '../machine/key-state.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';

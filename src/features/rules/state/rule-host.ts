@@ -1,5 +1,5 @@
 import type { DeviceInfo } from '../../devices/api.js';
-import type { OrderedValues } from '../../../base/report-order.js';
+import type { OrderedValues } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Unlisten } from '../../../base/listeners.js';

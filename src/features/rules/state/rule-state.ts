@@ -3,7 +3,7 @@ import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { endsInTime } from '../../../base/time/waiting.js';
-import { findOrder, type ReportOrder } from '../../../base/report-order.js';
+import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.js';
 import { reportEnd } from '../facts/fact-names.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';

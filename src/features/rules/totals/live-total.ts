@@ -7,7 +7,7 @@ import { finishWithPauses } from '../../../base/time/slices.js';
 import { createYield } from '../../../base/time/turns.js';
 import { sleep } from '../../../base/time/waiting.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
-import { findOrder } from '../../../base/report-order.js';
+import { findOrder } from '../../devices/api/machine/report-order.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
 import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';

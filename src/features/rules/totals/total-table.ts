@@ -5,7 +5,7 @@ import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
 import { findGoodValues } from '../../devices/api/device-facts.js';
 import { findLabel } from '../../devices/api/device-names.js';
-import { isOlderValue, type ReportOrder } from '../../../base/report-order.js';
+import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createOrder, isOlder, type ReportOrder } from '../../../../src/base/report-order.js';
+import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.js';
 import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
-import { orderHeader } from '../../../../src/base/report-order.js';
+import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.js';
 import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';

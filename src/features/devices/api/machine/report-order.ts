@@ -1,5 +1,5 @@
-import { readField } from './errors.js';
-import { findEpochMs } from './time/epoch.js';
+import { readField } from '../../../../base/errors.js';
+import { findEpochMs } from '../../../../base/time/epoch.js';
 
 /**
  * The place of a report or event among those of its device. See docs/decisions/0120-the-newer-report-wins.md.
