@@ -5,15 +5,31 @@ import { defineCommand, defineLocalCommand } from '../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
 import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
 import type { Entry } from '../host/operations/operation.js';
-import { createRegistryCommands } from '../state/registry/commands/registry-commands.js';
+import { createRegistryCommands, type WithRegistry } from '../state/registry/commands/registry-commands.js';
+import { readRegistryConfig } from '../state/registry/registry-config.js';
 import { fileCommands } from './file-commands.js';
 import { importCommands } from './import/import-commands.js';
 import { loadExtensions } from './load-extensions.js';
 import { accountCommands } from './login/account-commands.js';
 import { loginCommands } from './login/login-commands.js';
-import { withRegistry } from './open-registry.js';
+import { findGuestSecurity } from './node-config.js';
 import { projectCommands } from './project/project-commands.js';
 import { showTop } from './top-command.js';
+
+/** Connects to a registry while `use` runs. */
+const withRegistry: WithRegistry = async ({ terminal: { env }, variable }, target, use) => {
+  const { connectRegistry, connectStore } = await import('../node/connect-registry.js');
+  const { key = variable('SCALEBUS_KEY'), timeoutMs = 10_000, sessionMs = 10_000 } = target;
+  const guest =
+    'file' in target
+      ? await connectStore({ timeoutMs, sessionMs, ...(await readRegistryConfig(target.file, env)) })
+      : await connectRegistry({ address: target.address, timeoutMs, sessionMs, ...findGuestSecurity(env), key });
+  try {
+    await use(guest);
+  } finally {
+    await guest.stop();
+  }
+};
 
 /** The commands of the terminal itself, and those that need the config, the modules or the links of a node. */
 export const ownCommands: readonly Entry[] = [

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { readVariable } from '../../config/settings.js';
+import { findSettings, readVariable } from '../../config/settings.js';
 import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { isFailover } from '../../base/failures.js';
@@ -9,11 +9,11 @@ import { waitFor } from '../../base/time/waiting.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { configFields, flagFields } from '../config-fields.js';
 import { toAlarmLine } from './alarm-line.js';
 import { DevDevices } from './dev-devices.js';
 import { DevNodes } from './dev-nodes.js';
 import { applyResources } from './dev-resources.js';
-import { withoutNodeVariables } from './dev-variables.js';
 import { SavedParts } from './file-stamps.js';
 import { findNodeFiles, layout } from './project-layout.js';
 
@@ -213,4 +213,25 @@ class RunningProject {
       'Saved files are applied. Ctrl-C stops everything.',
     ];
   }
+}
+
+/** No file of a project has it, and the nodes need the same one as the apply. */
+const keptVariable = 'SCALEBUS_CODE_KEY';
+
+/**
+ * The terminal without the variables that set a field of a node, which it names in a note. They win over the files, and may be meant for another
+ * cluster. A node of the project would then join that one, which would get the sample accounts and devices.
+ */
+function withoutNodeVariables(terminal: Terminal): Terminal {
+  const ignored = findSettings({ ...flagFields.shape, ...configFields.shape })
+    .flatMap(({ field }) => field.traits.variable ?? [])
+    .filter((name) => name !== keptVariable && readVariable(terminal.env, name) !== undefined);
+  if (ignored.length === 0) return terminal;
+  terminal.note(
+    `dev takes the settings of its nodes only from their files, and ignores ${ignored.toSorted().join(', ')}`,
+  );
+  return {
+    ...terminal,
+    env: Object.fromEntries(Object.entries(terminal.env).filter(([name]) => !ignored.includes(name))),
+  };
 }
