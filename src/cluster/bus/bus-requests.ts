@@ -1,15 +1,16 @@
+import { AbortListener } from '../../base/abort-listener.js';
 import type { CancelToken } from '../../base/cancel.js';
 import type { Clock } from '../../base/clock.js';
 import { closableGenerator } from '../../base/closable-items.js';
 import type { ErrorOrigin } from '../../base/error-body.js';
 import { ClusterError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
+import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie } from './machine/topic-trie.js';
 import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.js';
-import { AbortToken } from './abort-token.js';
 import { addWinner, memberToCandidate } from './candidate.js';
 import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
 import type { Explanation } from './explain.js';
@@ -363,4 +364,27 @@ function answerAll(
       for (const source of sources) source.cancel();
     },
   };
+}
+
+/** An AbortSignal as a `CancelToken`. However many requests share the signal, it gets one event listener. */
+class AbortToken implements CancelToken {
+  readonly #signal: AbortSignal;
+
+  constructor(signal: AbortSignal) {
+    this.#signal = signal;
+  }
+
+  get cancelled(): boolean {
+    return this.#signal.aborted;
+  }
+
+  get reason(): unknown {
+    return this.#signal.reason;
+  }
+
+  listen(handle: (reason: unknown) => void): Unlisten {
+    const listener = new AbortListener(this.#signal);
+    listener.start(handle);
+    return () => listener.stop();
+  }
 }

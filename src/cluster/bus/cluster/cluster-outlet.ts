@@ -24,17 +24,15 @@ import { LaneAcceptor } from './lane-acceptor.js';
 import type { OutEvent } from '../lanes/out-event.js';
 import type { OutLane } from '../lanes/out-lane.js';
 import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from '../answers.js';
-import type { Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
+import type { EventCopy, Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
 import type { ExplainedNode } from '../explain.js';
 import type { BusLinkInfo } from '../link-info.js';
-import type { Peer } from './peer.js';
-import { explainWants, peerToLinkInfo } from './peer-view.js';
+import type { Peer, PeerInterest } from './peer.js';
 import { PeerDirectory } from './peer-directory.js';
 import { answerStream, askLink } from './remote-requests.js';
 import type { Responder } from '../responder.js';
 import { whenLinked } from './link-wait.js';
 import { assertGroupStrategy, type PeerRoute, withoutBypassed } from './routes.js';
-import { copyOf, formFor, SendTally } from './send-tally.js';
 import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 import type { SubscriptionFilter } from '../subscription-filter.js';
@@ -449,3 +447,87 @@ const nothingSent: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [
 function isPeerRoute(route: Route): route is PeerRoute {
   return 'peers' in route;
 }
+
+/** The peers that subscribed to a topic, and the rows that say so. */
+function explainWants(all: Iterable<PeerInterest>): readonly ExplainedNode[] {
+  const wants = new Map<Peer, string[]>();
+  for (const want of all) {
+    const because = wants.get(want.peer) ?? [];
+    wants.set(want.peer, because);
+    because.push(describeWant(want));
+  }
+  return Array.from(wants, ([peer, because]) => ({
+    node: peer.id.name,
+    epoch: peer.id.epoch,
+    because,
+    linked: peer.link !== undefined,
+    suspect: peer.isSuspect,
+    inFlight: sum(peer.outLanes(), (lane) => lane.inFlight),
+  }));
+}
+
+/** The counters of all lanes to and from a peer. */
+function peerToLinkInfo(peer: Peer): BusLinkInfo {
+  return {
+    node: peer.id.name,
+    epoch: peer.id.epoch,
+    linked: peer.link !== undefined,
+    suspect: peer.isSuspect,
+    sent: sum(peer.outLanes(), (lane) => lane.accepted),
+    dropped: sum(peer.outLanes(), (lane) => lane.dropped),
+    resent: sum(peer.outLanes(), (lane) => lane.resent),
+    inFlight: sum(peer.outLanes(), (lane) => lane.inFlight),
+    heldBytes: sum(peer.outLanes(), (lane) => lane.heldBytes),
+    received: sum([...peer.inLanes.values()], (lane) => lane.received),
+    duplicates: sum([...peer.windows.values()], (window) => window.duplicates),
+    ownLanes: peer.ownLanes.size,
+  };
+}
+
+function describeWant(want: PeerInterest): string {
+  if (want.kind === 'pattern') return want.text;
+  if (want.kind === 'lane') {
+    const { group, patterns } = want.interest;
+    return `lossless lane ${want.key}${group === undefined ? '' : ` of group ${group}`}: ${patterns.join(' ')}`;
+  }
+  return want.index < 0 ? 'exact topics, as hashes' : `${want.text} narrowed to a set of values`;
+}
+
+function sum<T>(items: readonly T[], read: (item: T) => number): number {
+  return items.reduce((total, item) => total + read(item), 0);
+}
+
+/** The form of the event that the peer's build can read. */
+function formFor(peer: Peer, event: OutEvent): OutEvent {
+  return peer.isBasic ? (event.basic ?? event) : event;
+}
+
+/** Counts the accepted and refused copies of one event; a node may get several. */
+class SendTally {
+  readonly #accepted: EventCopy[] = [];
+  readonly #refused: EventCopy[] = [];
+
+  get sent(): number {
+    return this.#accepted.length;
+  }
+
+  get refusals(): number {
+    return this.#refused.length;
+  }
+
+  count(copy: EventCopy, isAccepted: boolean): void {
+    (isAccepted ? this.#accepted : this.#refused).push(copy);
+  }
+
+  result(): SendResult {
+    const nodes = this.sent < 2 ? this.sent : new Set(this.#accepted.map(({ node }) => node)).size;
+    return { nodes, dropped: this.refusals, accepted: this.#accepted, refused: this.#refused };
+  }
+}
+
+/** Describes one copy of an event. */
+function copyOf(peer: Peer, won: readonly string[] | undefined): EventCopy {
+  return { node: peer.id.name, won: won ?? noNames };
+}
+
+const noNames: readonly string[] = [];
