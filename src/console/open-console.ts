@@ -2,9 +2,13 @@ import { createServer as createHttpServer, type IncomingMessage, type Server } f
 import { createServer as createHttpsServer } from 'node:https';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { NodeSecrets } from '../io/nodejs/node-secrets.js';
+import { createLogins } from '../node/logins/node-logins.js';
+import { setAccountPassword } from '../state/resources/api/account-password.js';
+import { OidcLogin } from './access/oidc-login.js';
+import { SessionCookies } from './access/session-cookies.js';
 import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.js';
-import { ConsoleApp } from './console-app.js';
-import { openLogins } from './open-logins.js';
+import { ConsoleApp, type ConsoleParts } from './console-app.js';
 import { HttpListener } from './http-listener.js';
 import { throttlePage, type PageFile } from './page-answer.js';
 import { operations } from './operations.js';
@@ -157,4 +161,34 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
   const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs, requestCert: mutual });
   await watchCertificates(files, mutual ? tls : own, (certificates) => server.setSecureContext(certificates));
   return server;
+}
+
+/** Creates the parts of a console that know its users. */
+function openLogins(
+  node: ClusterNode,
+  options: ConsoleSettings,
+): Pick<
+  ConsoleParts,
+  'logins' | 'cookies' | 'tokens' | 'oidc' | 'authenticate' | 'recheckMs' | 'corsOrigins' | 'setPassword'
+> {
+  const { clock, logger, access } = node.parts;
+  const { users = {}, login, authenticate, recheckMs = 1000, corsOrigins } = options;
+  const { sessions } = serveConsole(node);
+  const secrets = new NodeSecrets();
+  const { logins, tokens } = createLogins(hostOf(node), {
+    users: login === undefined ? users : {},
+    login,
+    accounts: options.accounts === false ? undefined : access,
+  });
+  const oidc = options.oidc && new OidcLogin(options.oidc, { clock, access, secrets });
+  return {
+    oidc,
+    logins,
+    authenticate,
+    recheckMs,
+    corsOrigins,
+    cookies: new SessionCookies({ node, clock, logger, secrets, logins, sessions, oidc }),
+    tokens,
+    setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
+  };
 }
