@@ -10,7 +10,6 @@ import { listBrokerTopics } from '../../devices/api/protocol-topics.js';
 import type { BrokerRights } from '../access.js';
 import type { Login } from '../access/admitted.js';
 import { matchesPieces } from '../access/owned-names.js';
-import { hasOwnTopics } from './has-own-topics.js';
 import type { LoginDeps } from './login-deps.js';
 
 /** What the login of a device adds to its admission. */
@@ -124,4 +123,9 @@ export class DeviceRights {
       (error: unknown) => logger.debug('a refusal did not reach the log of its device', { device, error }),
     );
   }
+}
+
+/** Whether the topics below `product/id/` belong to that device alone. Those of `boiler/b1/command` would be topics of `boiler/b1`. */
+function hasOwnTopics(device: string): boolean {
+  return /^[^/+#$]+\/[^/+#]+$/.test(device);
 }
