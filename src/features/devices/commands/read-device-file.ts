@@ -1,7 +1,10 @@
 import { CsvError, parse } from 'csv-parse/sync';
+import { dataDepthMax } from '../../../base/data.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
-import { describeGiven, withoutUndefined } from '../../../base/option-checks.js';
+import { checkOptionNames, describeGiven, withoutUndefined } from '../../../base/option-checks.js';
+import { parseExactJson } from '../../../base/parse-json.js';
+import { isRecord } from '../../../config/faults.js';
 import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
@@ -9,7 +12,6 @@ import type { DeviceEntry } from '../api.js';
 import type { ProductModel, ValueModel } from '../api/product.js';
 import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
-import { readJsonRow, readJsonText } from './device-json.js';
 import { checkOneNumber, SettingFormats, withSettings } from './setting-cells.js';
 
 /** A row of a device file, or what is wrong with it. `line` is where it begins. */
@@ -395,4 +397,27 @@ function readFlag(text: string | undefined): boolean | undefined {
 
 function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
+}
+
+const rowFields: ReadonlySet<string> = new Set(['device', 'entry']);
+
+/** Reads JSON in a device file. `todo` is the message for other text, because that of the parser may quote a secret. */
+function readJsonText(text: string, todo: string): unknown {
+  try {
+    return parseExactJson(text, dataDepthMax + 2);
+  } catch {
+    throw new ClusterError('invalid-value', todo);
+  }
+}
+
+/** Reads `{ "device": …, "entry": … }`. The name is not checked. */
+function readJsonRow(text: string, what: string): { device: unknown; entry: DeviceEntry } {
+  const todo = `${what} is not a JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
+  const row = readJsonText(text, todo);
+  if (!isRecord(row)) throw new ClusterError('invalid-value', todo);
+  checkOptionNames(row, rowFields, what);
+  const { device, entry = {} } = row;
+  if (!isRecord(entry)) throw new ClusterError('invalid-value', todo);
+  checkEntry('', entry);
+  return { device, entry };
 }

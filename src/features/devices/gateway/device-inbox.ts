@@ -24,7 +24,6 @@ import { RetainedDevices } from './retained-devices.js';
 import { ClientRights, findUserDevice } from './client-rights.js';
 import type { Whereabouts } from '../directory/device-visits.js';
 import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
-import { addToResponse, combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
 import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './own-secret.js';
 import { WaitingMessages } from './waiting-messages.js';
 
@@ -542,4 +541,31 @@ function isStateOfChild({ kind, via }: DeviceOrigin & { readonly kind: string },
 
 function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
   return one.id === other.id && one.product === other.product;
+}
+
+/** What happens to a message, now or later. */
+type Outcome = MessageOutcome | Promise<MessageOutcome>;
+
+/** Whether an item of a frame is left out, after this outcome of the items before it. */
+function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
+  return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
+}
+
+function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
+  if (next === 'retry') return next;
+  return before !== 'taken' || next === 'no-subscribers' ? before : next;
+}
+
+/** The outcome of a frame with one more item. */
+function combineLater(before: Outcome, next: Outcome): Outcome {
+  if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
+  return Promise.all([before, next]).then((both) => combine(...both));
+}
+
+/** Adds an answer of the protocol to the response of a request. */
+function addToResponse(response: NonNullable<TransportMessage['response']>, answer: TransportMessage): void {
+  const { body } = response;
+  response.body = body === undefined ? answer.payload : Uint8Array.from([...body, ...answer.payload]);
+  response.isBytes = answer.isBytes;
+  response.fileBytes = answer.fileBytes;
 }

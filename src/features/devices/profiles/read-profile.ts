@@ -1,9 +1,9 @@
+import { isRecord } from '../../../config/faults.js';
 import { DocumentField } from '../models/document-field.js';
 import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.js';
 import { createEnvironment } from '../../../expression/environment.js';
 import { profileCommandFields, profileFields, topicFields } from './profile-fields.js';
 import { TopicTemplate } from './topic-template.js';
-import { withChannels } from './with-channels.js';
 
 type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 
@@ -198,4 +198,25 @@ function readCommand(
     qos: qos === 0 ? 0 : 1,
     timeoutMs,
   };
+}
+
+/** A longer list is a curve or an image, and gets no fields. */
+const channelsMax = 8;
+
+/**
+ * A function of profiles. It gives each number in a list a field of its own, so `Power: [23, 67]` adds `Power1` and `Power2`. The history stores
+ * a list as text. The list stays, because rules read it by index.
+ */
+function withChannels(value: unknown): unknown {
+  if (!isRecord(value)) return value;
+  const fields: [string, unknown][] = [];
+  for (const [name, inner] of Object.entries(value)) {
+    fields.push([name, withChannels(inner)]);
+    const items: readonly unknown[] = Array.isArray(inner) && inner.length <= channelsMax ? inner : [];
+    for (const [index, item] of items.entries()) {
+      const channel = `${name}${index + 1}`;
+      if (typeof item === 'number' && !Object.hasOwn(value, channel)) fields.push([channel, item]);
+    }
+  }
+  return Object.fromEntries(fields);
 }
