@@ -1,16 +1,18 @@
+import { PushQueue } from '../../base/collections/push-queue.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError } from '../../base/errors.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
-import { hubQuestionsContract } from './edge-contract.js';
+import { type ChannelMessage, type EdgeMethods, hubQuestionsContract } from './edge-contract.js';
 import { relayQuestions } from './questions/relay-questions.js';
 import { type AdaptRequest, hubAccessOf } from './api/hub-files.js';
 import { askHubForFiles } from './files/ask-hub-for-files.js';
 import { HubChoice } from './hub-choice.js';
 import { openHubLink } from './hub-link.js';
-import type { HubConnection } from './hub-connection.js';
+import type { HubConnection, PartChannel } from './hub-connection.js';
 import { LiveCarrier } from './live-carrier.js';
 import { runLive } from './live-channel.js';
 import { ByteThrottle } from './byte-throttle.js';
@@ -20,7 +22,6 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { type FirstHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
-import { openChannel } from './part-channel.js';
 import type { SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { createGroupFinder } from './topic-groups.js';
@@ -127,5 +128,39 @@ async function dialHub(
     position: (target, log) => client.position({ stream: target, log }, singleAttempt),
     open: (wanted, log) => openChannel(client, wanted.target, { log, throttle }),
     close,
+  };
+}
+
+/** What is sent, and how fast. */
+interface Way {
+  readonly log: string;
+  readonly throttle: ByteThrottle | undefined;
+}
+
+/** Passes messages on no faster than the limit allows. */
+async function* throttledMessages(
+  messages: AsyncIterable<ChannelMessage>,
+  throttle: ByteThrottle,
+): AsyncGenerator<ChannelMessage, undefined> {
+  for await (const message of messages) {
+    if (message.kind === 'part') await throttle.take(message.chunk.length);
+    yield message;
+  }
+}
+
+/** Begins to send a log to a hub, with many parts on their way at once. The channel keeps their order. */
+function openChannel(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartChannel {
+  const messages = new PushQueue<ChannelMessage>();
+  messages.push({ kind: 'open', stream, log });
+  const close = new AbortController();
+  return {
+    send: (part) => messages.push({ kind: 'part', ...part }),
+    positions: client.send(throttle === undefined ? messages : throttledMessages(messages, throttle), {
+      signal: close.signal,
+    }),
+    close: () => {
+      messages.end();
+      close.abort();
+    },
   };
 }
