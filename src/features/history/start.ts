@@ -2,12 +2,16 @@ import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
+import { stopCollectingEdges } from './databases/collect-edges.js';
+import { leftBridgesOf } from './databases/left-bridges.js';
+import { toEmbeddedSettings } from './embedded/embedded-settings.js';
+import { runPartitions } from './embedded/run-partitions.js';
 import { findNodeDefinition } from './history-definition.js';
 import { keepTrying } from './keep-trying.js';
 import type { RunningHistories } from './load-history.js';
 import { NodeHistories } from './node-histories.js';
 import type { NodeHistoryOption } from './options.js';
-import { runStore } from './run-store.js';
+import type { RunningStore, StoreContext } from './running-store.js';
 import { serveHistory } from './serve-history.js';
 
 /** The options of a node that the feature reads. */
@@ -43,4 +47,17 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
       await histories.stopAll();
     },
   };
+}
+
+/** Starts the store of a history on this node. After an error nothing stays open. */
+async function runStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
+  if (context.database !== undefined) {
+    return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);
+  }
+  await stopCollectingEdges(host, context.name);
+  const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
+  const left = leftBridgesOf(host);
+  await left.get(context.name)?.stop(true);
+  left.delete(context.name);
+  return running;
 }

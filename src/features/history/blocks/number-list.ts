@@ -1,5 +1,4 @@
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { readFloats, writeFloats } from './float-list.js';
 import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
@@ -134,4 +133,39 @@ function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean)
     bestBits = bits;
   }
   return { decimals: best, isSingle, bits: bestBits };
+}
+
+const float = new DataView(new ArrayBuffer(8));
+const floatBefore = new Uint8Array(8);
+
+/** Writes any numbers exactly: for each one the bytes in which it differs from the one before, by XOR. */
+function writeFloats(writer: ByteWriter, numbers: readonly number[]): void {
+  floatBefore.fill(0);
+  for (const number of numbers) {
+    float.setFloat64(0, number);
+    let start = 0;
+    let end = 8;
+    while (start < end && float.getUint8(start) === floatBefore[start]) start += 1;
+    while (start < end && float.getUint8(end - 1) === floatBefore[end - 1]) end -= 1;
+    writer.u8(start * 16 + end);
+    for (let at = start; at < end; at += 1) {
+      writer.u8(float.getUint8(at) ^ (floatBefore[at] ?? 0));
+      floatBefore[at] = float.getUint8(at);
+    }
+  }
+}
+
+/** Reads `count` numbers. The reader says whether they were well-formed. */
+function readFloats(reader: ByteReader, count: number): number[] {
+  const numbers: number[] = [];
+  float.setFloat64(0, 0);
+  while (numbers.length < count && reader.ok) {
+    const head = reader.u8();
+    const start = head >>> 4;
+    const end = head & 15;
+    if (start > end || end > 8) reader.fail();
+    else for (let at = start; at < end; at += 1) float.setUint8(at, float.getUint8(at) ^ reader.u8());
+    numbers.push(float.getFloat64(0));
+  }
+  return numbers;
 }
