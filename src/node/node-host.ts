@@ -2,13 +2,14 @@ import type { Observable } from 'rxjs';
 import { defer } from 'rxjs/internal/observable/defer';
 import { takeUntil } from 'rxjs/internal/operators/takeUntil';
 import { Subject } from 'rxjs/internal/Subject';
+import { waitUntil } from '../base/time/waiting.js';
 import { inSubscriberContext } from '../cluster/rpc/emit-in.js';
 import type { EventBus } from '../cluster/bus/event-bus.js';
 import type { ClusterWatch, Member, PartitionState } from '../cluster/membership/api.js';
 import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
-import { CancelSource } from '../base/cancel.js';
-import { after } from '../base/clock.js';
+import { CancelSource, type CancelToken } from '../base/cancel.js';
+import { after, type Clock } from '../base/clock.js';
 import { ClusterError, type ErrorCode, withoutCode } from '../base/errors.js';
 import { ClockWatch } from '../host/clock-watch.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
@@ -26,6 +27,7 @@ import { usageOf } from '../host/node-usage.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
 import { raiseCertificateConcerns } from './certificate-concerns.js';
+import { guestContract } from './guests/guest-contract.js';
 import { serveGuests } from './guests/guest-service.js';
 import type { TopicMeter } from './guests/topic-meter.js';
 import { HandlerDrain } from './handler-drain.js';
@@ -33,7 +35,6 @@ import { TaggedMembers } from './member-tags.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import { watchEndedMembers } from './watch-ended-members.js';
 import { watchHealth } from './watch-health.js';
-import { whenSettled } from './when-settled.js';
 import { markNewFolder } from '../host/join-marks.js';
 import { checkRestoredLabel } from '../host/restore-note.js';
 
@@ -414,4 +415,24 @@ function withAdvice(error: unknown, byCode: Advice): unknown {
   const advice = byCode[error.code];
   if (advice === undefined) return error;
   return new ClusterError(error.code, `${withoutCode(error.message)}. ${advice}`, { details: error.details });
+}
+
+/** Longest wait for links, so that a dead member which is not yet known to be dead does not delay a new node. */
+const settleMsMax = 1500;
+
+/**
+ * Resolves when this node has a link to every live member that it should have one to, and holds their tables: the first publish or call
+ * after `start()` then finds subscribers and services. Resolves after `settleMsMax` at the latest, and at once when cancelled.
+ */
+async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
+  const sources = [parts.links, parts.membership, parts.rpc, cancel];
+  const listens = sources.map((source) => (look: () => void) => source.listen(look));
+  await waitUntil(clock, settleMsMax, () => cancel.cancelled || isSettled(parts), ...listens);
+}
+
+/** Every node serves the guest contract. A peer whose guest service is known has therefore sent its tables. */
+function isSettled({ membership, links, rpc }: RunningParts): boolean {
+  const known = new Set(rpc.instances(guestContract.name).map((instance) => instance.node));
+  const others = membership.members().filter((member) => membership.isAwaited(member));
+  return others.every((member) => links.findLink(member.name) !== undefined && known.has(member.name));
 }

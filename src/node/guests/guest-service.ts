@@ -1,5 +1,6 @@
 import { map } from 'rxjs/internal/operators/map';
 import { Observable } from 'rxjs/internal/Observable';
+import { eventsOf } from '../../cluster/bus/define-event.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import { type LossySource, withOverflow } from '../../cluster/rpc/sources.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
@@ -10,7 +11,7 @@ import type { RunningParts } from '../assemble.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { explainWithSimilar, readSummary } from '../summary/node-summary.js';
 import { readFigures } from '../summary/node-figures.js';
-import { readSchemas } from './read-schemas.js';
+import { type NodeSchemas, toJsonSchema } from './node-schemas.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
 import {
@@ -134,4 +135,31 @@ function selfView({ membership: { self }, address }: RunningParts, tagged: Tagge
 
 function viewOf({ name, epoch, address, status, tags }: Member, self: string): MemberView {
   return { name, epoch, address, status, self: name === self, ...(tags === undefined ? {} : { tags }) };
+}
+
+/** The schemas of the services and events of this node. They are converted only when somebody asks for a document. */
+function readSchemas({ rpc, bus }: RunningParts): NodeSchemas {
+  const contracts = rpc.contracts().filter(({ name }) => !name.startsWith('scalebus.'));
+  return {
+    methods: contracts.flatMap(({ name: service, version, methods }) =>
+      Object.entries(methods).map(([method, { options }]) => ({
+        service,
+        version,
+        method,
+        input: toJsonSchema(options.input, 'input', 'draft-2020-12'),
+        output: toJsonSchema(options.output, 'output', 'draft-2020-12'),
+        errors: (options.errors ?? []).map(({ code, status, description, schema }) => ({
+          code,
+          status,
+          description,
+          data: toJsonSchema(schema, 'output', 'draft-2020-12'),
+        })),
+      })),
+    ),
+    events: Array.from(eventsOf(bus).values(), ({ topic, description, schema }) => ({
+      topic,
+      description,
+      payload: toJsonSchema(schema, 'input', 'draft-07'),
+    })),
+  };
 }
