@@ -1,6 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
-import type { NewBatch } from '../../io/storage/log.js';
+import type { NewBatch, RecordBatch } from '../../io/storage/log.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { StreamDefinition, StreamInfo } from './api.js';
 import {
@@ -24,12 +25,12 @@ import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
 import { textOf } from './definition.js';
 import { BeatJoin } from './copies/beat-join.js';
 import { partitionOf, syncOf, toShown } from './keeping.js';
+import { readRecordHead } from './machine/record-head.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
 import { type Life, LogLives } from './lives/log-lives.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
-import { reheadRecord } from './rehead-record.js';
 import { consumerStateToBytes, notesKey } from './machine/consumer-state.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import { Origins } from './origins.js';
@@ -497,4 +498,24 @@ function bytesToSettings(bytes: Uint8Array | undefined): StoredSettings {
 /** Only this module writes them, after it has checked them. */
 function isSettings(value: unknown): value is StoredSettings {
   return typeof value === 'object' && value !== null;
+}
+
+/** Returns the record of a batch of one with more headers, to be stored in another stream. Its id does not go along: it belongs to the first stream. */
+function reheadRecord(batch: RecordBatch, headers: Readonly<Record<string, string>>): NewRecord {
+  const cursor = new RecordCursor();
+  cursor.open(batch);
+  cursor.move();
+  const head = readRecordHead(cursor.bytes, cursor.headersStart, cursor.valueStart);
+  return {
+    topic: cursor.topic,
+    value: cursor.value,
+    head: {
+      source: head?.source ?? '',
+      id: undefined,
+      key: head?.key,
+      edge: head?.edge,
+      headers: { ...head?.headers, ...headers },
+      missed: undefined,
+    },
+  };
 }
