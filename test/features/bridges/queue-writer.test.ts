@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
-import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
 describe('the writer of the queue of a bridge @slow', function () {
