@@ -40,6 +40,7 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { onGrid } from '../../base/time/grid.js';
 import { sleep } from '../../base/time/waiting.js';
 import type { PublishOptions } from '../../cluster/bus/api.js';
+import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOptionOf } from '../../host/copies.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
@@ -204,7 +205,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       logger,
       concerns: concernsOf(host),
       announce: () => this.#announce(),
-      isKnownToAll: () => host.clusterParts.rpc.instances(sinksContract).every(({ tags }) => backlogsTag in tags),
+      isKnownToAll: () => findLacking(host.clusterParts.rpc.instances(sinksContract), byTag(backlogsTag)).length === 0,
       deliver: (id, events) => this.#sender.sendBatch(id, events),
       explain: (id) => {
         const sink = this.#list.newest.get(id);

@@ -1,4 +1,5 @@
 import type { ClusterError } from '../../../base/errors.js';
+import { findLacking } from '../../../host/capabilities.js';
 import type { PartitionMove } from '../machine/partition-moves.js';
 import type { DataNode } from '../stream-directory.js';
 import { CopyChoice } from './copy-choice.js';
@@ -153,7 +154,7 @@ export class CopyPolicy {
 
   noteLeaving(): void {
     // A node of an earlier release would misread a term with two followers.
-    this.#isLeaving = this.#parts.dataNodes().every(({ isCurrent }) => isCurrent);
+    this.#isLeaving = findLacking(this.#parts.dataNodes(), ({ isCurrent }) => isCurrent).length === 0;
     this.#rebalance = { kind: 'none' };
   }
 

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
+import { findLacking } from '../../../host/capabilities.js';
 import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import type { CopyNames } from '../stream-directory.js';
@@ -252,7 +253,7 @@ export class ReplicatedLeader {
     const { stream } = this.#held.row;
     if (this.#trouble.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
     // A node of an earlier release does not say what work it has.
-    const earlier = dataNodes().flatMap(({ name, isCurrent }) => (isCurrent ? [] : name));
+    const earlier = findLacking(dataNodes(), ({ isCurrent }) => isCurrent);
     const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
     return this.#electable.filter((name) => able.has(name));
   }
