@@ -189,7 +189,7 @@ function payload(text: string): Payload {
 function whole(text: string): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < 1) {
-    throw new InvalidArgumentError('Expected a whole number above zero.');
+    throw new InvalidArgumentError('Expected an integer above zero.');
   }
   return value;
 }

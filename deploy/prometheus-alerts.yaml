@@ -113,7 +113,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: More than 1 % of the syncs take over half a second, and writes wait for them. Give the data folder a faster disk.
+          summary: More than 1 % of the syncs take over half a second, and writes wait for them. Give the data directory a faster disk.
       - alert: ScalebusAcknowledgementsSlow
         expr: histogram_quantile(0.99, rate(scalebus_mqtt_acknowledgement_duration_seconds_bucket[5m])) > 2.5 or histogram_quantile(0.99, rate(scalebus_gateway_acknowledgement_duration_seconds_bucket[5m])) > 2.5
         for: 10m

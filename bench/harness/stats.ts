@@ -23,7 +23,7 @@ export function isWithinSpread(left: number, right: number, spreads: readonly (n
   return spreads.some((one = 0) => difference < one);
 }
 
-/** Rounds for people and JSON: three significant digits below 1,000, whole numbers above. */
+/** Rounds for people and JSON: three significant digits below 1,000, integers above. */
 export function tidyNumber(value: number): number {
   if (!Number.isFinite(value)) return value;
   return Math.abs(value) >= 1000 ? Math.round(value) : Number(value.toPrecision(3));

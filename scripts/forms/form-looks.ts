@@ -127,7 +127,7 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
   [`${bridge}.server`]: ({ items, ...rest }) => ({
     ...rest,
     noun: 'server',
-    description: 'The address of the server. Further ones take over in this order while it is away.',
+    description: 'The address of the server. Further ones take over in this order while it is offline.',
     items: { anyOf: (items?.anyOf ?? []).map((form, index) => Object.assign({ isRare: index > 0 }, form)) },
   }),
   ...Object.fromEntries(

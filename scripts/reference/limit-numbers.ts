@@ -34,7 +34,7 @@ export function fillLimitNumbers(page: string): string {
   return page.replaceAll(marked, (text, unit: string | undefined, file: string | undefined, name: string) => {
     const { value } = findMarked(file, name);
     const count = value / (units[unit ?? ''] ?? 1);
-    assert.ok(Number.isInteger(count), `${text}: the source has ${value}, which is no whole number in this unit`);
+    assert.ok(Number.isInteger(count), `${text}: the source has ${value}, which is not an integer in this unit`);
     return text.replace(/^[\d,]+/, count.toLocaleString('en-US'));
   });
 }

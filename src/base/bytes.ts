@@ -50,13 +50,13 @@ export class ByteWriter {
     this.#bytes[this.#length++] = value;
   }
 
-  /** A whole number up to 2^53 - 1 in eight bytes. */
+  /** An integer up to 2^53 - 1 in eight bytes. */
   u64(value: number): void {
     this.u32(Math.floor(value / 0x1_0000_0000));
     this.u32(value >>> 0);
   }
 
-  /** Writes a whole number from 0 to 2^53 - 1 as LEB128. Throws `RangeError` for any other, because infinity would never end. */
+  /** Writes an integer from 0 to 2^53 - 1 as LEB128. Throws `RangeError` for any other, because infinity would never end. */
   varint(value: number): void {
     if ((value & 0x7f) === value) this.u8(value);
     else this.#longVarint(value);
@@ -211,7 +211,7 @@ export class ByteWriter {
 const spareBytes = 16;
 
 function refuseVarint(value: number): never {
-  throw new RangeError(`${value} is not a whole number from 0 to 2^53 - 1`);
+  throw new RangeError(`${value} is not an integer from 0 to 2^53 - 1`);
 }
 
 /**
@@ -263,7 +263,7 @@ export class ByteReader {
     return this.#next() * 0x100_0000 + this.#next() * 0x1_0000 + this.#next() * 0x100 + this.#next();
   }
 
-  /** Reads a whole number. One above 2^53 - 1 is malformed. */
+  /** Reads an integer. One above 2^53 - 1 is malformed. */
   u64(): number {
     const high = this.u32();
     const low = this.u32();

@@ -50,10 +50,10 @@ export function checkNumber(option: string, value: unknown, least: number, most:
   throw optionError(option, `give a number ${rangeOf(least, most)}`, value);
 }
 
-/** Throws unless a value is a whole number in a range. */
+/** Throws unless a value is an integer in a range. */
 export function checkInteger(option: string, value: unknown, least: number, most: number): void {
   if (Number.isInteger(value) && Number(value) >= least && Number(value) <= most) return;
-  throw optionError(option, `give a whole number ${rangeOf(least, most)}`, value);
+  throw optionError(option, `give an integer ${rangeOf(least, most)}`, value);
 }
 
 /** Throws unless a value is one of the given words. */

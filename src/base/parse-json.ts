@@ -35,7 +35,7 @@ export function losesDigits(text: string): boolean {
   return isLongInteger(text) && String(Number(text)) !== text;
 }
 
-/** Whether a text is a whole number that a `number` cannot hold exactly. */
+/** Whether a text is an integer that a `number` cannot hold exactly. */
 export function isLongInteger(text: string): boolean {
   return /^-?[1-9]\d{15,}$/.test(text) && !Number.isSafeInteger(Number(text));
 }

@@ -77,7 +77,7 @@ function expectedInRange(form: Extract<Field['form'], { readonly least: number }
     if (most !== undefined) return ` from ${show(least)} to ${show(most)}${unit}`;
     return least > lowest ? ` of at least ${show(least)}${unit}` : '';
   };
-  if (kind === 'count') return `a whole number${range(Number.MIN_SAFE_INTEGER)}`;
+  if (kind === 'count') return `an integer${range(Number.MIN_SAFE_INTEGER)}`;
   if (kind === 'number') return `a number${range(-Number.MAX_VALUE)}`;
   if (kind === 'duration') return `a time${range(0, durationToText)}, with a unit such as ms, s, m, h or d`;
   if (kind === 'size') return `a size${range(0, sizeToText)}, in bytes or with a unit such as KiB, MiB or GiB`;

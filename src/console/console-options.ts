@@ -69,7 +69,7 @@ export const consoleFields = fields({
   /** Maximum number of concurrent WebSocket clients. @defaultValue 10000 */
   socketsMax: count({ least: 0, most: 1_000_000 }),
   /** The certificate and key, which enable HTTPS. */
-  tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM texts or paths' }),
+  tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM strings or paths' }),
 });
 
 /** How a node shows its cluster over HTTP. */

@@ -43,7 +43,7 @@ function readArguments(): { readonly flags: SimFlags; readonly names: readonly s
   const [from, seeds] = [Number(values.from), Number(values.seeds)];
   if (values.help) leave(0, usage);
   const isWrong = !Number.isInteger(from) || !Number.isInteger(seeds);
-  if (isWrong) leave(2, `--from and --seeds take whole numbers\n\n${usage}`);
+  if (isWrong) leave(2, `--from and --seeds take integers\n\n${usage}`);
   const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.map(Number) ?? [];
   if (part < 1 || part > parts) leave(2, `--part takes a share such as 1/2\n\n${usage}`);
   return { flags: { from, seeds, part, parts, twice: values.twice, json: values.json }, names: positionals };

@@ -30,7 +30,7 @@ describe('ByteWriter', () => {
     }
   });
 
-  it('refuses a varint that is no whole number from 0 to 2^53 - 1', () => {
+  it('refuses a varint that is not an integer from 0 to 2^53 - 1', () => {
     const writer = new ByteWriter(8);
     for (const value of [Infinity, NaN, -1, 1.5, 2 ** 53]) assert.throws(() => writer.varint(value), RangeError);
     assert.equal(writer.length, 0);

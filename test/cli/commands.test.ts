@@ -56,7 +56,7 @@ describe('command line', () => {
     [['members', '--colour'], /unknown option '--colour'/],
     [['members', '--node'], /argument missing/],
     [['members', '--node', 'tcp://x'], /--node is "tcp:\/\/x"; expected HOST:PORT/],
-    [['sub', '/a', '--count', '0'], /--count is "0"; expected a whole number above 0/],
+    [['sub', '/a', '--count', '0'], /--count is "0"; expected an integer above 0/],
     [['call', 's', 'm', '--timeout', 'soon'], /--timeout is "soon"/],
     [['tap', '/a', '--sample', '2'], /--sample is "2"; expected a number above 0, up to 1/],
     [['pub', '/a', '1', '--header', '=x'], /header "=x"; expected NAME=VALUE/],

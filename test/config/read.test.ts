@@ -90,7 +90,7 @@ describe('declared options in code', () => {
     const message = refusalOf(() => read(sample, { slot: 1, drainMs: -1, queueMax: '5' }, { of: 'createThing' }));
     assert.match(message, /^createThing takes no option slot; did you mean slots\?/);
     assert.match(message, /\noption drainMs: give a time from 0ms to 10m.*not -1\n/);
-    assert.match(message, /option queueMax: give a whole number of at least 1, not '5'$/);
+    assert.match(message, /option queueMax: give an integer of at least 1, not '5'$/);
   });
 
   it('refuses two spellings of one field, and a bare number under the name without its unit', () => {
@@ -155,7 +155,7 @@ describe('declared options in files', () => {
       '\n',
     );
     assert.deepEqual(lines, [
-      '1:8: slots: give a whole number from 1 to 16384, not 0',
+      '1:8: slots: give an integer from 1 to 16384, not 0',
       '4:5: logins[0].fiel: there is no such field; did you mean file? Or give file',
       '3:5: logins[0].file: it is missing; give a path',
       '5:7: hook: this can only be set in code, not in a file',
@@ -226,7 +226,7 @@ describe('declared options in files', () => {
   it('reads a long text in one pass', () => {
     const unclosed = '${a'.repeat(500_000);
     assert.ok(read(sample, { key: `${unclosed}$\${` }, { from: 'file' }).key === `${unclosed}\${`);
-    assert.throws(() => read(sample, { slots: '://'.repeat(500_000) }), /slots: give a whole number/);
+    assert.throws(() => read(sample, { slots: '://'.repeat(500_000) }), /slots: give an integer/);
   });
 
   it('shows no secret in an error', () => {

@@ -51,7 +51,7 @@ describe('times and sizes', () => {
     );
   });
 
-  it('makes a whole number or nothing of any text', () => {
+  it('makes an integer or nothing of any text', () => {
     const pieces = fc.constantFrom('0', '9', '99999999', '.', '-', ' ', 'e', 'm', 's', 'd', 'K', 'i', 'B');
     fc.assert(
       fc.property(fc.string({ unit: pieces, maxLength: 6 }), (text) => {

@@ -21,7 +21,7 @@ describe('the page of limits', function limits() {
     assert.throws(() => fillLimitNumbers('many<!--base/limits headersMax-->'), /no mark behind a number/);
     assert.throws(() => fillLimitNumbers('1<!--base/limits goneMax-->'), /no constant goneMax/);
     assert.throws(() => fillLimitNumbers('1<!--tenant-documents lengthMax-->'), /several constants/);
-    assert.throws(() => fillLimitNumbers('1 MiB<!--base/limits headersBytesMax-->'), /no whole number/);
+    assert.throws(() => fillLimitNumbers('1 MiB<!--base/limits headersBytesMax-->'), /not an integer/);
   });
 
   it('has each section in its contents', () => {

@@ -31,7 +31,7 @@ describe('the functions of expressions', () => {
     }
   });
 
-  it('read bits and bytes in a rule, and compare them with whole numbers', () => {
+  it('read bits and bytes in a rule, and compare them with integers', () => {
     assert.equal(inRule('bits(value.flags, 4, 2) == 3'), true);
     assert.equal(inRule('fromBase64(value.data).uint16(0) / 10'), 230.1);
     assert.equal(inRule('fromHex("fd 08").uint16le(0) == 2301'), true);

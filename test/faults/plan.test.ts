@@ -27,7 +27,7 @@ describe('the plan of the fault tests', () => {
 
   it('refuses variables that choose nothing', () => {
     assert.throws(() => readPlan({ FAULT_NAMES: 'kill,flood' }), /"flood": give some of stop,kill/);
-    assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /whole number/);
+    assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /integer/);
     assert.throws(() => readPlan({ FAULT_CLUSTERS: 'plain', FAULT_NAMES: 'two-kills' }), /no trial/);
   });
 });

@@ -75,7 +75,7 @@ function listWorkloads(cluster: Trial['cluster']): readonly string[] {
 function findCount(variables: Variables, name: string): number | undefined {
   const text = variables[name];
   if (text === undefined) return undefined;
-  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${name} is "${text}": give a whole number from 1`);
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${name} is "${text}": give an integer from 1`);
   return Number(text);
 }
 

@@ -260,7 +260,7 @@ function ticksToTexts(ticks: readonly number[]): string[] {
   return new Set(write(5)).size === ticks.length ? write(5) : write(8);
 }
 
-/** There is no half alarm, so whole numbers get no fractions on their axis. */
+/** There is no half alarm, so integers get no fractions on their axis. */
 function toValueTexts({ data }: uPlot, ticks: number[]): string[] {
   const isWhole = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
   return ticksToTexts(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));

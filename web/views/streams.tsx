@@ -167,7 +167,7 @@ function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }
 function NoStream({ session: { manage, modules } }: Pick<ViewProps, 'session'>): VNode {
   const text = 'There is no stream. A stream records the events of some topics, so that programs can read them later.';
   if (!modules.includes('streams')) {
-    return <NextStep text={`${text} It needs a node with a data folder.`} command="scalebus node --data data" />;
+    return <NextStep text={`${text} It needs a node with a data directory.`} command="scalebus node --data data" />;
   }
   const mayAdd = manage.includes('resources') && modules.includes('resources');
   const action = mayAdd ? { label: 'New stream', href: linkTo('resources', { new: 'stream' }) } : undefined;

@@ -17,7 +17,7 @@ export function Voters({ session, cluster }: ViewProps): VNode | null {
   const add = (
     <Action
       label="Add a voter"
-      question="The node needs a data folder. Use 1, 3 or 5 voters: an even number survives no more failures."
+      question="The node needs a data directory. Use 1, 3 or 5 voters: an even number survives no more failures."
       fields={[{ name: 'node', label: 'Name of the node', isRequired: true }]}
       run={({ node = '' }) => post('registry/voters/add', { node })}
     />

@@ -32,7 +32,7 @@ export class HoconBlock {
     const text = this.text(name);
     if (text === undefined) return undefined;
     if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
-    throw this.fault(name, `a whole number from ${least} to ${most}`);
+    throw this.fault(name, `an integer from ${least} to ${most}`);
   }
 
   flag(name: string): boolean | undefined {

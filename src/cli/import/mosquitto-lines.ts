@@ -43,7 +43,7 @@ export class ConfLine {
   number(least: number, most = 0xffff_ffff, at = 0): number {
     const word = this.words[at] ?? '';
     if (/^-?\d+$/.test(word) && Number(word) >= least && Number(word) <= most) return Number(word);
-    throw this.fault(`a whole number from ${least} to ${most}`);
+    throw this.fault(`an integer from ${least} to ${most}`);
   }
 
   /** The whole rest of the line, as mosquitto reads names and paths. */

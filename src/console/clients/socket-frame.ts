@@ -12,7 +12,7 @@ import { prepareLongValue } from './long-values.js';
 type DataName = 'value' | 'input';
 type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
-const why = 'send a JSON object with a string "type" and a whole number "id"';
+const why = 'send a JSON object with a string "type" and an integer "id"';
 
 const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
 const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];

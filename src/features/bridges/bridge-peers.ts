@@ -216,7 +216,7 @@ export class BridgePeers implements OtherBridges {
       }),
     );
     if (state === 'away') {
-      throw new ClusterError('unavailable', `a part of bridge ${name} is away: ${command} again when it is back`);
+      throw new ClusterError('unavailable', `a part of bridge ${name} is offline: ${command} again when it is back`);
     }
     return counts.reduce((sum, count) => sum + count, 0);
   }

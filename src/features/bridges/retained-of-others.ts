@@ -47,7 +47,7 @@ async function findQueues(asker: Asker, name: string): Promise<readonly QueueSta
     if (!isSender || !queues.has(queueName(name, missing)) || cancel.cancelled) return states;
     // An earlier release does not know the question.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {
-      warnUnasked(asker, name, errors[0] ?? 'a part of it is away');
+      warnUnasked(asker, name, errors[0] ?? 'a part of it is offline');
       return states;
     }
     await sleep(clock, lookMs);

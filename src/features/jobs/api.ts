@@ -57,7 +57,7 @@ export interface JobStart extends JobTime {
   readonly id: string;
   /** Any value that a call can send, up to 16 KiB as JSON. */
   readonly input?: unknown;
-  /** Waiting runs with a higher priority begin first. A whole number from -1,000,000 to 1,000,000. @defaultValue 0 */
+  /** Waiting runs with a higher priority begin first. An integer from -1,000,000 to 1,000,000. @defaultValue 0 */
   readonly priority?: number;
 }
 

@@ -11,7 +11,7 @@ export interface WorkbookOptions {
   readonly sheet?: string | undefined;
 }
 
-/** The text of a cell, or a whole number whose format adds zeros. */
+/** The text of a cell, or an integer whose format adds zeros. */
 type SheetCell = string | { readonly digits: string; readonly shown: string };
 
 /** The cells of a sheet. A date has no zone. */
@@ -101,7 +101,7 @@ async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
   return read(zipSync(Object.fromEntries(fixed), { level: 0 }).buffer, { trim: false });
 }
 
-/** The parts of the number format of each style, if that format fills whole numbers with zeros. */
+/** The parts of the number format of each style, if that format fills integers with zeros. */
 function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (readonly string[] | undefined)[] {
   const xml = bytesToText(styles);
   const listTags = (list: string, name: string): readonly string[] =>

@@ -32,14 +32,14 @@ export function flag(spelling: string, about: string, { form, traits }: Field = 
   return { form, traits: { ...traits, about, flag: spelling } };
 }
 
-/** A whole number from 0. */
-export const whole = count({ least: 0, expected: 'a whole number' });
+/** An integer from 0. */
+export const whole = count({ least: 0, expected: 'an integer' });
 
 /** A point in time. JSON may also give it in milliseconds since 1970, as answers do. */
 export const instant = either([anyText, whole], { expected: 'a date, or milliseconds since 1970' });
 
-/** A whole number from 1. */
-export const aboveZero = count({ expected: 'a whole number above 0' });
+/** An integer from 1. */
+export const aboveZero = count({ expected: 'an integer above 0' });
 
 /** A flag without a value. */
 export const toggle = boolean({ usual: false });

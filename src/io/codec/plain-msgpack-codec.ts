@@ -61,7 +61,7 @@ const options: ConstructorParameters<typeof Packr>[0] = {
 };
 
 /**
- * msgpackr writes whole numbers beyond 32 bits as floats, which a typed reader refuses where it expects an integer, but bigints as
+ * msgpackr writes integers beyond 32 bits as floats, which a typed reader refuses where it expects an integer, but bigints as
  * integers. So such numbers become bigints. Returns the value itself when there are none.
  */
 function toIntegers(value: unknown): unknown {

@@ -34,7 +34,7 @@ export interface Placement {
 export interface PlacementRole {
   /** The name of the role, the same on every node; 1 to 128 bytes of UTF-8. */
   readonly name: string;
-  /** The newest format of records that this node reads; a whole number from 1. See `PlacedRole.format`. @defaultValue 1 */
+  /** The newest format of records that this node reads; an integer from 1. See `PlacedRole.format`. @defaultValue 1 */
   readonly format?: number;
   /** The number of slots: a power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
   readonly slots?: number;

@@ -43,7 +43,7 @@ export class SinkMemory {
         if (key === registryKey) registry = JSON.parse(bytesToText(bytes));
         else sinks.set(key, textToEntry(bytesToText(bytes)));
       } catch (error) {
-        this.#deps.logger.warn('a sink in the data folder cannot be read, and is ignored', { key, error });
+        this.#deps.logger.warn('a sink in the data directory cannot be read, and is ignored', { key, error });
       }
     }
     const [salt, revision] = [readField(registry, 'salt'), readField(registry, 'revision')];
@@ -71,7 +71,8 @@ export class SinkMemory {
       if (this.#write(known) || this.#hasFailed) await store.stored();
       this.#hasFailed = false;
     } catch (error) {
-      if (!this.#hasFailed) logger.warn('the sinks in the data folder stay old until the disk takes them', { error });
+      if (!this.#hasFailed)
+        logger.warn('the sinks in the data directory stay old until the disk takes them', { error });
       this.#hasFailed = true;
       this.saveSoon(saveAgainMs);
     }

@@ -723,7 +723,7 @@ export class NodeStreams implements Streams {
     if (place === undefined) throw this.#explainUnknown(name);
     const host = place.home === self ? local : findHost(place.home);
     if (host !== undefined && place.present) return host;
-    const state = host === undefined ? 'is away' : 'runs, but does not serve it now';
+    const state = host === undefined ? 'is offline' : 'runs, but does not serve it now';
     throw new ClusterError('unavailable', `node ${place.home}, the leader of stream ${name}, ${state}`);
   }
 

@@ -181,7 +181,7 @@ describe('the import of a mosquitto.conf', () => {
 
   it('refuses a wrong value with its place', async () => {
     await assert.rejects(convert('\nallow_anonymous yes'), /mosquitto.conf:2: allow_anonymous: expected true or false/);
-    await assert.rejects(convert('listener 70000'), /mosquitto.conf:1: listener: expected a whole number/);
+    await assert.rejects(convert('listener 70000'), /mosquitto.conf:1: listener: expected an integer/);
   });
 
   it('gives a config that a node takes, or an error with a line, for any lines @slow', async () => {

@@ -16,7 +16,7 @@ describe('options of the bus', () => {
   const wrong: Readonly<Record<string, unknown>> = {
     'bus takes no option hook; did you mean hooks?': { hook: {} },
     'option bus.windowBytesMax: give a size from 64KiB': { windowBytesMax: 1 },
-    'option bus.exactRowsMax: give a whole number': { exactRowsMax: '9' },
+    'option bus.exactRowsMax: give an integer': { exactRowsMax: '9' },
     'bus.hooks takes no option onSubscribe;': { hooks: { onSubscribe: () => true } },
     'bus.hooks.allow: give a function': { hooks: { allow: true } },
     'option bus.hooks: give an object': { hooks: 1 },

@@ -24,7 +24,7 @@ describe('options of gateways and rules', () => {
     [{ listen: 1883 }, /option listen: give host:port, such as '127\.0\.0\.1:1883', not 1883/],
     [{ listen: '1883' }, /option listen is "1883": give host:port/],
     [{ listen: 'host:port' }, /option listen is "host:port": give host:port/],
-    [{ clientsMax: '5' }, /option clientsMax: give a whole number of at least 1, not '5'/],
+    [{ clientsMax: '5' }, /option clientsMax: give an integer of at least 1, not '5'/],
     [{ clientsMax: Number.NaN }, /option clientsMax: .*, not NaN/],
     [{ commandTimeoutMs: 0 }, /option commandTimeoutMs: .*, not 0/],
     [
@@ -48,7 +48,7 @@ describe('options of gateways and rules', () => {
   it('of rules are checked too', async () => {
     for (const [options, message] of [
       [{ drainMS: 5 }, /startRules takes no option drainMS; did you mean drainMs\? Or give keysMax, concurrencyMax/],
-      [{ queueMax: '5' }, /option queueMax: give a whole number of at least 1, not '5'/],
+      [{ queueMax: '5' }, /option queueMax: give an integer of at least 1, not '5'/],
       [{ drainMs: -1 }, /option drainMs: give a time, with a unit .*, not -1/],
     ] as const) {
       await assert.rejects(startRules(node, [], options as object), isRefusal(message));

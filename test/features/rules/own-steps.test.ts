@@ -18,7 +18,7 @@ const extensions: RuleExtensions = {
   steps: {
     sample: defineRuleStep({
       role: 'filter',
-      read: (field) => field.count('a whole number of messages'),
+      read: (field) => field.count('an integer of messages'),
       compile: (every) => {
         let seen = 0;
         return {
@@ -74,7 +74,7 @@ describe('a rule with steps and functions of the program', () => {
 
   it('is refused with the place of each mistake in them', () => {
     assert.deepEqual(faultsOf('name: r\nfrom: /t\nsample: x\ncollect: { nmae: a }\n'), [
-      'r.yaml:3:9: expected a whole number of messages, found "x"',
+      'r.yaml:3:9: expected an integer of messages, found "x"',
       'r.yaml:4:10: expected a field "name": a name, found none',
       'r.yaml:4:12: expected one of name, value, found "nmae"; did you mean name?',
     ]);

@@ -52,7 +52,7 @@ describe('codec', () => {
     assert.throws(() => codec.decode(new Uint8Array(100_000).fill(0x91)), /nested deeper/);
   });
 
-  it('keeps whole numbers beyond 32 bits whole, with other programs', () => {
+  it('keeps integers beyond 32 bits whole, with other programs', () => {
     const codec = createPlainMsgpackCodec();
     const timeMs = 1_734_550_000_000;
     // 0xcf is uint64, 0xd3 int64, 0xcb float64.

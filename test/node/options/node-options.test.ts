@@ -223,7 +223,7 @@ function kindless(): (readonly [string, unknown, string])[] {
 function wrongOptions(): (readonly [string, NodeOptions, string])[] {
   return [
     ...['', '-a', 'a b', 'ä', 'a/b', 'x'.repeat(64)].map((name) => ['name', { name }, 'give 1 to 63 letters'] as const),
-    ...[-1, 65_536, 1.5, Number.NaN].map((port) => ['port', { port }, 'give a whole number from 0 to 65535'] as const),
+    ...[-1, 65_536, 1.5, Number.NaN].map((port) => ['port', { port }, 'give an integer from 0 to 65535'] as const),
     ['host', { host: '' }, 'give an address'],
     ['engine', { engine: 'other' as 'scalebus' }, "give 'scalebus' or 'rsocket-js'"],
     ...['x', 'a:b', ':1', 'a:70000'].map((advertise) => ['advertise', { advertise }, 'give host:port'] as const),
@@ -253,10 +253,10 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ['rpc.servedMax', { rpc: { servedMax: '9' as unknown as number } }, 'give a number of at least 1'],
     ['rpc.breaker.openMs', { rpc: { breaker: { openMs: -1 } } }, 'give a time'],
     ['rpc.retry.attemptsMax', { rpc: { retry: { attemptsMax: 0 } } }, 'give a number of at least 1'],
-    ...[0, 10_001].map((linksMax) => ['linksMax', { linksMax }, 'give a whole number from 1'] as const),
+    ...[0, 10_001].map((linksMax) => ['linksMax', { linksMax }, 'give an integer from 1'] as const),
     ...['500', '11ms', '1s'].map((awakeMax) => ['awakeMax', { awakeMax }, 'give a time'] as const),
     ['awakeMax', { awakeMax: '1ms', awakeMaxUs: 5 }, 'give only one'],
-    ...[-1, 0.5, 10_001].map((awakeMaxUs) => ['awakeMaxUs', { awakeMaxUs }, 'give a whole number from 0'] as const),
+    ...[-1, 0.5, 10_001].map((awakeMaxUs) => ['awakeMaxUs', { awakeMaxUs }, 'give an integer from 0'] as const),
     ...[-1, 600_001].map((drainMs) => ['drainMs', { drainMs }, 'give a time from 0ms to 10m'] as const),
   ];
 }

@@ -124,7 +124,7 @@ export function EditDialog({
   return (
     <Dialog
       label="Save the device"
-      question={`Labels select ${device} in filters, rules and rights.${product?.settings === undefined ? ' A setting is JSON or a text.' : ''}`}
+      question={`Labels select ${device} in filters, rules and permissions.${product?.settings === undefined ? ' A setting is JSON or a string.' : ''}`}
       run={save}
       onClose={onClose}
     >

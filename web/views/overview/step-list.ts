@@ -24,7 +24,7 @@ export function listSteps(session: SessionInfo, has: Progress, product?: string)
   const steps: readonly (Step | false)[] = [
     isOperator && {
       title: 'Start a node for devices',
-      text: 'It needs a registry, a data folder and a port for MQTT.',
+      text: 'It needs a registry, a data directory and a port for MQTT.',
       isDone: modules.includes('resources') && modules.includes('devices'),
       command: 'scalebus node --registry --data data --mqtt 127.0.0.1:1883',
     },

@@ -77,7 +77,7 @@ function NoRollout({
   if (!hasStore) {
     return (
       <NextStep
-        text="Rollouts and their files need a node with a registry and a data folder."
+        text="Rollouts and their files need a node with a registry and a data directory."
         command="scalebus node --data data --registry"
       />
     );

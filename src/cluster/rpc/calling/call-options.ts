@@ -67,10 +67,10 @@ export function findStreamFault(options: StreamOptions): ClusterError | undefine
   if (wrong !== undefined) return wrong;
   const { credit } = options;
   if (credit === undefined || isCredit(credit)) return undefined;
-  return optionError('credit', `give a whole number from 1 to ${creditMax}`, credit);
+  return optionError('credit', `give an integer from 1 to ${creditMax}`, credit);
 }
 
-/** Throws unless `concurrency` is a whole number from 1 on. */
+/** Throws unless `concurrency` is an integer from 1 on. */
 export function checkConcurrency(concurrency: unknown): void {
   checkInteger('concurrency', concurrency, 1, creditMax);
 }

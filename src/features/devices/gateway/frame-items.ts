@@ -94,7 +94,7 @@ function toDevice(product: string, id: string | number | true, { device }: Speak
 function toName(field: string, value: unknown): string {
   const name = typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : value;
   if (typeof name === 'string' && name !== '' && name.length <= 64) return name;
-  throw new TypeError(`${field} must be a whole number, or a string of 1 to 64 characters`);
+  throw new TypeError(`${field} must be an integer, or a string of 1 to 64 characters`);
 }
 
 function toLogin(device: DeviceRef, login: Extract<FrameMessage['login'], object>): DecodedItem {

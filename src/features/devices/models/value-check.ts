@@ -67,7 +67,7 @@ export class ValueCheck {
   #number(value: unknown, { type, min = -Infinity, max = Infinity }: ValueModel): unknown {
     const number = typeof value === 'bigint' ? Number(value) : findNumber(value);
     if (number === undefined) return this.#fail(value, 'not a number');
-    if (type === 'integer' && !Number.isInteger(number)) this.#fail(number, 'not a whole number');
+    if (type === 'integer' && !Number.isInteger(number)) this.#fail(number, 'not an integer');
     if (number < min) this.#fail(number, `below the minimum ${min}`);
     if (number > max) this.#fail(number, `above the maximum ${max}`);
     // A number would lose digits of a 64-bit counter.

@@ -170,7 +170,7 @@ export class HistoryStreams {
   async ends(part: HistoryPart): Promise<PartState> {
     const name = this.nameOf(part);
     const { id, first, next, failingSinceMs } = await this.streams.hostOf(name).sourceInfo(name);
-    if (first === undefined || next === undefined) throw new ClusterError('unavailable', `stream ${name} is away`);
+    if (first === undefined || next === undefined) throw new ClusterError('unavailable', `stream ${name} is offline`);
     return { id, first, next, ...(failingSinceMs !== undefined && { failingSinceMs }) };
   }
 

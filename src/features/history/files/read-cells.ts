@@ -122,7 +122,7 @@ export class ValueReader {
     // A few texts among numbers are rather mistakes than a change of the type.
     if (numbers < Math.max(1, texts)) return text;
     if (noState.test(text)) return undefined;
-    throw invalid(`${describeGiven(text)} is no number, as the other values are; a text begins with '`);
+    throw invalid(`${describeGiven(text)} is no number, as the other values are; a string begins with '`);
   }
 
   #findNumber(path: string, text: string): string | undefined {
@@ -137,7 +137,7 @@ export class ValueReader {
 
   #refuse(text: string): never {
     const example = `1234${this.#hints.given ?? '.'}5`;
-    throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a text begins with '`);
+    throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a string begins with '`);
   }
 }
 
@@ -156,7 +156,7 @@ function readTyped(text: string, type: string): HistoryValue {
   if (type === 'long') {
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
     throw invalid(
-      `${describeGiven(text)} is no whole number; if a spreadsheet has rounded it, format the column as text`,
+      `${describeGiven(text)} is not an integer; if a spreadsheet has rounded it, format the column as text`,
     );
   }
   if (type !== 'boolean') throw invalid(`give number, long, text or boolean as type, not ${describeGiven(type)}`);

@@ -42,7 +42,7 @@ export function findClockCell(cell: string): string | undefined {
   return findClock(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
 }
 
-/** Says whether a cell is a whole number from 0 to 24. */
+/** Says whether a cell is an integer from 0 to 24. */
 export function isHour(cell: string): boolean {
   return /^(?:[01]?\d|2[0-4])$/.test(cell);
 }

@@ -30,7 +30,7 @@ export function isStorablePath(path: string): boolean {
   return path !== '' && path.length <= readingLimits.pathLengthMax && path !== '__proto__' && isWellFormed(path);
 }
 
-/** Whether a whole number fits into 64 bits, with or without a sign. */
+/** Whether an integer fits into 64 bits, with or without a sign. */
 export function isLong(value: bigint): boolean {
   return value >= longMin && value <= longMax;
 }

@@ -40,7 +40,7 @@ export function* listPeriodsInSlices({ fromMs, toMs, every, zone = 'UTC' }: Peri
   if (every === undefined) return [fromMs];
   if (typeof every === 'string') return yield* listCalendarPeriods(fromMs, toMs, every, offsetAt);
   if (!Number.isSafeInteger(every) || every < 1) {
-    throw new ClusterError('invalid-value', `every: give a whole number of milliseconds from 1 on, not ${every}`);
+    throw new ClusterError('invalid-value', `every: give an integer of milliseconds from 1 on, not ${every}`);
   }
   const firstMs = fromMs - modulo(fromMs, every);
   const length = Math.ceil((toMs - firstMs) / every);

@@ -49,7 +49,7 @@ export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowled
 export function readQuery(given: unknown): AlarmQuery & { readonly limit: number } {
   const limit = readField(given, 'limit') ?? 100;
   if (typeof limit !== 'number' || !Number.isInteger(limit) || limit < 1 || limit > pageMax) {
-    throw new ClusterError('invalid-value', `limit must be a whole number from 1 to ${pageMax}`);
+    throw new ClusterError('invalid-value', `limit must be an integer from 1 to ${pageMax}`);
   }
   return { rule: findText(given, 'rule', 64), after: findText(given, 'after', 512), limit };
 }

@@ -167,7 +167,7 @@ export function alignedAt(at: number): number {
   return Math.ceil(at / batchAlignment) * batchAlignment;
 }
 
-/** Writes a whole number up to 2^53 - 1 in eight bytes. */
+/** Writes an integer up to 2^53 - 1 in eight bytes. */
 export function setU64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true);
   view.setUint32(at + 4, Math.floor(value / 0x1_0000_0000), true);

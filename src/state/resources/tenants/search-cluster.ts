@@ -65,7 +65,7 @@ export async function searchCluster(
   }
   const doubts = answers.flatMap(({ node, answer }) => answer.doubts.map((why) => `node ${node}: ${why}`));
   const obstacles = [
-    ...away.map((node) => `node ${node} is away: start it, or give it up with scalebus lose ${node}`),
+    ...away.map((node) => `node ${node} is offline: start it, or give it up with scalebus lose ${node}`),
     ...older.map((node) => `node ${node} has an earlier release: upgrade it`),
     ...missing.map(({ node, error }) => `node ${node} does not answer: ${error}`),
     ...doubts,

@@ -33,7 +33,7 @@ export function streamToLine({
   partitions,
 }: StreamInfo): string {
   if (partitions !== undefined) return partitionsToLine(name, partitions);
-  if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its leader ${leader} is away`)}`;
+  if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its leader ${leader} is offline`)}`;
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;

@@ -144,7 +144,7 @@ export class MemberSession implements LocalMember {
     this.#settlements = [];
     this.#stored = undefined;
     if (this.#port === undefined) {
-      throw new ClusterError('unavailable', 'the leader of the stream is away; the events will be delivered again');
+      throw new ClusterError('unavailable', 'the leader of the stream is offline; the events will be delivered again');
     }
     const round = this.#round;
     try {

@@ -17,7 +17,7 @@ export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint
   checkObject('from', todo, from);
   if ('sequence' in from) {
     if (!Number.isSafeInteger(from.sequence) || from.sequence < 0) {
-      throw optionError('from.sequence', 'give a whole number', from.sequence);
+      throw optionError('from.sequence', 'give an integer', from.sequence);
     }
     return { kind: 'sequence', sequence: Math.max(1, from.sequence) };
   }

@@ -91,7 +91,7 @@ describe('the options of calls', () => {
     }
     await assert.rejects(
       client.many(1).drain(0, () => 1),
-      /concurrency: give a whole number from 1/,
+      /concurrency: give an integer from 1/,
     );
     await assert.rejects(client.many(1).drain(1, undefined as never), /project: give a function/);
   });

@@ -9,11 +9,11 @@ describe('options of an MQTT listener', () => {
     assert.deepEqual([clientsMax, packetBytesMax], [20_000, 262_144]);
   });
 
-  it('are whole numbers above 0, and no more in flight than MQTT counts', () => {
+  it('are integers above 0, and no more in flight than MQTT counts', () => {
     for (const [options, message] of [
-      [{ queueMax: 0 }, /option queueMax: give a whole number of at least 1, not 0/],
+      [{ queueMax: 0 }, /option queueMax: give an integer of at least 1, not 0/],
       [{ idleMs: Number.POSITIVE_INFINITY }, /option idleMs: .*, not Infinity/],
-      [{ inFlightMax: 65_536 }, /option inFlightMax: give a whole number from 1 to 65535, not 65536/],
+      [{ inFlightMax: 65_536 }, /option inFlightMax: give an integer from 1 to 65535, not 65536/],
     ] as const) {
       assert.throws(() => resolveMqttOptions({ listen, ...options }), message);
     }

@@ -13,7 +13,7 @@ describe('an embedded history whose leader cannot start', () => {
     await plant.pass(30_000);
     await assert.rejects(plant.settle(plant.node(leader === 'a' ? 'b' : 'a').history.points({}), 20_000), {
       code: 'deadline-exceeded',
-      message: /history all has no leader now: .*the leader of stream history\.all\.\w+, is away/,
+      message: /history all has no leader now: .*the leader of stream history\.all\.\w+, is offline/,
     });
   });
 });

@@ -471,7 +471,7 @@ describe('a file with semicolons', () => {
 
   const next = '\np/a;2026-01-31T08:00Z;';
 
-  it('does not guess whether a point among whole numbers stands for thousands', async () => {
+  it('does not guess whether a point among integers stands for thousands', async () => {
     assert.match(String(await fromCsv(`${file}${next}980`)), /^2: x: 1.250 has two meanings.*--decimal-point/);
     assert.deepEqual(await fromCsv(`${file}${next}980`, { decimalPoint: true }), [
       point({ x: 1.25 }),

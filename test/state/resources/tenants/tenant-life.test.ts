@@ -221,7 +221,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       assert.match(await site.read('admin@acme', 'rollouts/status?name=old'), /"state":"running".*"failed":0/);
     });
 
-    it('holds the name while a node is away, and goes on after a restart', async () => {
+    it('holds the name while a node is offline, and goes on after a restart', async () => {
       const { plant } = site;
       await site.read('root', 'tenants/suspend', { name: 'acme' });
       plant.kill('c', 'reset');
@@ -232,7 +232,7 @@ for (const [setup, options] of Object.entries<NodeOptions>({
       await plant.pass(15_000);
       const { state, obstacles } = await findInfo(site, 'acme');
       assert.equal(state, 'removing');
-      assert.match(obstacles.join(), /node c is away/);
+      assert.match(obstacles.join(), /node c is offline/);
       assert.match(await site.read('root', 'resources/status'), /removal of tenant acme/);
       for (const document of documentsOf('acme')) {
         assert.match((await site.apply('root', document)).text, /is being removed/);
@@ -345,7 +345,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.deepEqual(await listMarkers(), ['acme', ...names].toSorted());
   });
 
-  it('may be on a node that is away, which refuses only the names of deleted tenants @slow', async () => {
+  it('may be on a node that is offline, which refuses only the names of deleted tenants @slow', async () => {
     const { plant } = site;
     await plant.apply('{ kind: tenant, name: empty }');
     await plant.done(plant.resources.delete(['tenant/empty']));
@@ -353,7 +353,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     await plant.done(plant.resources.delete(['tenant/empty']));
     plant.kill('b', 'reset');
     await plant.pass(15_000);
-    assert.match((await site.apply('root', '{ kind: tenant, name: empty }')).text, /may have data.*node b is away/);
+    assert.match((await site.apply('root', '{ kind: tenant, name: empty }')).text, /may have data.*node b is offline/);
     assert.equal((await site.apply('root', '{ kind: tenant, name: other }')).status, 200);
   });
 

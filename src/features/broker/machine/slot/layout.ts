@@ -9,7 +9,7 @@ export interface Layout<T> {
   readonly isShortLived?: boolean;
 }
 
-/** A whole number from 0. */
+/** An integer from 0. */
 export const whole: Layout<number> = {
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),

@@ -122,7 +122,7 @@ function measureByCode(measure: NonNullable<Framing['measure']>, bytes: Uint8Arr
   try {
     const size = measure(bytes);
     if (size === undefined || (Number.isInteger(size) && size > 0)) return size;
-    return 'frame.measure must return a positive whole number, or undefined while it needs more bytes';
+    return 'frame.measure must return a positive integer, or undefined while it needs more bytes';
   } catch (error) {
     return `frame.measure failed: ${errorText(error)}`;
   }

@@ -97,7 +97,7 @@ function toMark(option: string, mark: number | string, type: Register['type'], s
     typeof mark === 'number' ? Number.isSafeInteger(mark) : /^(?:-?\d{1,20}|0x[\da-f]{1,16})$/i.test(mark);
   const whole = isWhole ? BigInt(mark) : undefined;
   if (whole === undefined || (whole !== BigInt.asUintN(bits, whole) && whole !== BigInt.asIntN(bits, whole))) {
-    throw optionError(option, `give a whole number of ${bits} bits; put one above 2^53 in quotes`, mark);
+    throw optionError(option, `give an integer of ${bits} bits; put one above 2^53 in quotes`, mark);
   }
   const raw = type.startsWith('u') ? BigInt.asUintN(bits, whole) : BigInt.asIntN(bits, whole);
   return bits === 64 ? raw : Number(raw);

@@ -53,7 +53,7 @@ function decodeDownload(device: DeviceRef, body: unknown): Decoded {
     readField(body, name),
   );
   if (typeof title !== 'string' || typeof version !== 'string' || !isCount(offset) || !isCount(length)) {
-    return payloadFault('give title and version, and whole numbers as size and chunk');
+    return payloadFault('give title and version, and integers as size and chunk');
   }
   const asks = { kind: 'firmware-part', title, version, offset, length: length || undefined } as const;
   return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer('', facts) };

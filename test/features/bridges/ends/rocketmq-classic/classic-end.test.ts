@@ -83,7 +83,7 @@ function message(text: string, properties: Record<string, string> = {}): SimMess
 
 describe('the classic RocketMQ end, as a producer', () => {
   const faults: Record<string, [begin: (broker: SimBroker) => void, words: RegExp]> = {
-    'is killed': [({ server }) => server.set('killed'), /broker-b of the topic readings is away/],
+    'is killed': [({ server }) => server.set('killed'), /broker-b of the topic readings is offline/],
     'has a full disk': [
       (broker) => (broker.judge = () => 14),
       /^readings at broker-b: .*words of the broker \(code 14\)/,
@@ -147,7 +147,7 @@ describe('the classic RocketMQ end, as a producer', () => {
   });
 
   for (const source of ['the field brokers', 'the name server']) {
-    it(`moves no key if it starts while a broker is away, with the list of ${source}`, async () => {
+    it(`moves no key if it starts while a broker is offline, with the list of ${source}`, async () => {
       const lab = await new Lab().open();
       const more = source === 'the field brokers' ? { brokers: ['broker-b', 'broker-a'] } : {};
       if (source === 'the name server') lab.rocketmq.orderTopicConf = 'broker-a:2;broker-b:2';

@@ -86,7 +86,7 @@ describe('a listener', function suite() {
     for (const [decode, message] of [
       [() => ({ device: 'd', temperature: 1 }), /put values into properties/],
       [() => ({ properties: {} }), /names no device/],
-      [() => ({ device: Number.NaN }), /whole number/],
+      [() => ({ device: Number.NaN }), /integer/],
       [() => Promise.reject(new Error('late')), /must not be async/],
     ] as const) {
       const decoded = defineDeviceProtocol({ decode } as never).decode(

@@ -204,13 +204,13 @@ export function malformed(what: string, cause?: unknown): ClusterError {
 
 const remarks = new Map([
   [10, 'the broker did not write to its disk in time'],
-  [11, 'the slave of the broker is away'],
+  [11, 'the slave of the broker is offline'],
   [12, 'the slave of the broker did not confirm in time'],
 ]);
 
 /** The words of the server. */
 export function answerToText({ code, remark }: Frame): string {
-  return `RocketMQ: ${remark === '' ? (remarks.get(code) ?? 'an error without a text') : remark} (code ${code})`;
+  return `RocketMQ: ${remark === '' ? (remarks.get(code) ?? 'an error without a message') : remark} (code ${code})`;
 }
 
 /** The first version of the ACL has no code of its own. */

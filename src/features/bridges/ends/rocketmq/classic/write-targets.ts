@@ -101,7 +101,7 @@ export class WriteTargets {
     const { topic } = this.settings;
     if (route === undefined) return noTopicError(topic);
     if (broker?.master === undefined || broker.writeQueues === 0) {
-      const fault = broker?.master === undefined ? 'is away' : 'may not be written';
+      const fault = broker?.master === undefined ? 'is offline' : 'may not be written';
       return new ClusterError(
         'unavailable',
         `RocketMQ: ${name} of the topic ${topic} ${fault}, and its keys wait. If that is for good, give the others in the field brokers`,
