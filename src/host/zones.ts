@@ -1,7 +1,6 @@
 import type { Membership } from '../cluster/membership/api.js';
 import type { SharedTable } from '../cluster/table/api.js';
 import { bytesToText, textToBytes } from '../base/text.js';
-import { findLacking } from './capabilities.js';
 
 /** Unlike the tags of a node, a row of the table `placement` is known before the node takes part in a role. Earlier releases ignore it. */
 const zoneRow = 'zone';
@@ -29,10 +28,10 @@ export function createZoneOf(
     return row === undefined ? '' : bytesToText(row);
   };
   const hasOldNode = (): boolean =>
-    findLacking(table.nodes(), (node) => {
+    table.nodes().some((node) => {
       const rows = table.rowsOf(node);
-      return rows.size === 0 || rows.has(zoneRow);
-    }).length > 0;
+      return rows.size > 0 && !rows.has(zoneRow);
+    });
   return (node) => {
     const zone = node === membership.self.name ? own : read(node);
     return zone === '' || hasOldNode() ? undefined : zone;
