@@ -78,8 +78,19 @@ export class GatewayServer implements NetworkComponent {
     const verdict = judgeConnect(packet);
     if (verdict === 'malformed') port.onGarbage(verdict);
     else if (typeof verdict === 'string') this.#refuse(port, packet.level, verdict, '');
-    else if (authenticate === undefined) this.#admit(port, verdict, () => true);
+    else if (authenticate === undefined) this.#admitAnyone(port, verdict);
     else void this.#ask(port, verdict, authenticate);
+  }
+
+  /** It runs in the read handler of the socket, where an error would end the process. */
+  #admitAnyone(port: PacketPort, connect: DeviceConnect): void {
+    const { level, clientId } = connect;
+    try {
+      this.#admit(port, connect, () => true);
+    } catch (error) {
+      this.#server.log.error('the owner of MQTT sessions failed', { clientId, remote: port.remote, error });
+      this.#refuse(port, level, 'unavailable', clientId);
+    }
   }
 
   async #ask(port: PacketPort, connect: DeviceConnect, authenticate: Authenticate): Promise<void> {

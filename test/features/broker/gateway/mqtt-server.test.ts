@@ -16,6 +16,17 @@ import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fix
 
 describe('an MQTT listener', () => {
   describe('letting in', () => {
+    it('closes the connection without a CONNACK if its admission throws', async () => {
+      const fixture = await new MqttFixture().start();
+      await fixture.connect({ clientId: 'c1' });
+      const [earlier = assert.fail()] = fixture.owner.clients;
+      earlier.close = (): never => {
+        throw new Error('the takeover has failed');
+      };
+      const client = await fixture.connect({ clientId: 'c1' });
+      assert.deepEqual([client.take(), client.closed], [[], true]);
+    });
+
     for (const protocolVersion of [4, 5] as const) {
       it(`takes a client of protocol level ${protocolVersion}`, async () => {
         const fixture = await new MqttFixture().start();
