@@ -95,7 +95,7 @@ type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | un
  * created -> `run` -> running -> `unsubscribe` -> draining -> `stop` -> stopped
  *
  * Each further `run` replaces the version. Queues outlive versions, and a waiting event meets the version that runs when its turn comes.
- * If `from` changes, the operator's gate is drained first, and the events that wait for facts are dropped.
+ * If `from` changes, the queue of stage 2 is drained first, and the events that wait for facts are dropped.
  *
  * A running rule can be paused, by a person or by the suspension of its tenant. It stays subscribed, drops its events at stage 4, and its timers
  * stand still. That has nothing to do with long work that pauses.
@@ -165,9 +165,7 @@ export class RunningRule {
     const cluster =
       isStateful || this.#stateless.storesEvents(next) ? await ruleHostOf(this.#parts).cluster?.() : undefined;
     const joins = isStateful || next.joins.length > 0 ? await this.#openJoins(next) : undefined;
-    if (tenancy.kind === 'operator' && tenancy.queue.isBusy && !hasSameTopics(this.rule, next)) {
-      await tenancy.queue.drain(options.drainMs);
-    }
+    if (!hasSameTopics(this.rule, next) && tenancy.queue.isBusy) await tenancy.queue.drain(options.drainMs);
     await this.#switchTo(next, runActions, joins, cluster);
     await this.messages.use(notifySteps);
     if (replication.kind === 'standalone') return;

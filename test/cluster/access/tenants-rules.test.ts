@@ -72,6 +72,20 @@ describe('the rule of a tenant', () => {
     });
   }
 
+  it('gives no waiting event to a version with other topics', async () => {
+    const { plant, node } = await TenantSite.start();
+    const version = (name: string): string =>
+      `{ kind: rule, name: r, tenant: acme, from: /${name}, where: ${costly}, select: '"${name}"', to: /out }`;
+    await plant.apply(version('old'));
+    const got: unknown[] = [];
+    node.bus.subscribe('/$tenant/acme/out', ({ value }) => void got.push(value));
+    await plant.pass(5000);
+    for (const n of numbers(120)) node.bus.publish('/$tenant/acme/old', n);
+    await plant.apply(version('new'));
+    await plant.pass(3000);
+    assert.deepEqual([got.length, new Set(got)], [120, new Set(['old'])]);
+  });
+
   it('clears the alarm of its own removed device, and not for the same name of another owner @slow', async () => {
     const { plant, node } = await TenantSite.start();
     const owners = [undefined, 'acme', 'zeta'];
