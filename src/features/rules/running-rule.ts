@@ -57,7 +57,7 @@ type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | un
  * ## Two kinds of events
  *
  * A *plain* event comes from the bus, and has no `id`. Nobody sends it again, so a full queue drops it and counts it as lost.
- * An *acknowledged* event comes from `RuleSink` with an `id`: the acknowledgement of a report waits for the result of the call. A full queue
+ * An *acknowledged* event is one whose sender, such as a device, waits for the result. It comes from `RuleSink` with an `id`. A full queue
  * refuses it with an error, and its sender repeats it.
  *
  * ## Three independent modes
@@ -80,14 +80,16 @@ type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | un
  *   stateless        none                    the actions run now, or:
  *                    StoredEvents            an acknowledged event is stored first; it passes stages 6 and 8 as its own output
  *   stateful         KeyedRule, with:
- * 6                  EventForwarder          it travels to the node that owns its key
+ * 6                  ChangeQuestions         the owner of its key is asked whether it would change the state (operator only); if not, it ends here
+ *                    EventForwarder          it travels to the node that owns its key
  * 7                  tenant: TenantQueue     that node lacks steps (plain events only); then it changes the state
  *                    operator: KeyQueue
  * 8 an output        Outbox                  its write is not confirmed, or too many actions run
  * 9                  FactsQueue              it lacks facts; then the actions run
  * ```
  *
- * Where only plain events wait for steps, acknowledged ones are refused instead. Only the outbox survives the node. The queues are separate
+ * Acknowledged events skip the queues marked "plain events only". They are refused instead: at stage 4 or 7 for lack of steps, and at stage 5 if
+ * too many actions run. Of these queues only the outbox, which includes stored events, is saved with the rule's state. They are separate
  * because each keeps another order: that of a device, of the rule, or of a key.
  *
  * ## States
@@ -514,7 +516,7 @@ export class RunningRule {
   }
 }
 
-/** Otherwise one version must not get the events that wait for the other one. */
+/** A version may take over the waiting events of another only if both have the same `from`. */
 function hasSameTopics(left: CompiledRule, right: CompiledRule): boolean {
   return left.from.join('\n') === right.from.join('\n');
 }

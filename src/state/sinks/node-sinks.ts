@@ -9,7 +9,8 @@
  * the sinks drop duplicates. The _outputs_ of rules travel the same way. In stored and wire names, a sink is a `taker`.
  *
  * The queues are in memory only. If this node dies, or a sink has not accepted a report by its deadline, the device gets no acknowledgement and sends the
- * report again. Nothing is rolled back at the other sinks, so delivery is at least once.
+ * report again. Nothing is rolled back at the other sinks, and the repeated report gets a new id (except at QoS 2 in a stored session), so delivery is
+ * at least once.
  *
  * ## The parts
  *
@@ -18,7 +19,8 @@
  *                                                                         ├─► the backlog of a stuck rule or bridge (Backlogs)
  *                                                                         └─► SinkReceiver, here or on another node ─► a rule or bridge
  *
- * `Keeping` joins the answers into the outcome of `keep`. `SinkList` is this node's copy of the list, and `ListLease` keeps it trustworthy. `OwnSinks` writes
+ * `Keeping` joins the answers into `kept`, `retry` or `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it.
+ * `SinkList` is this node's copy of the list, and `ListLease` keeps it trustworthy. `OwnSinks` writes
  * the entries of the sinks that run here. `SinkMemory` saves the list on disk, in case the registry is lost.
  *
  * ## The states
@@ -26,8 +28,10 @@
  * - The node is `created`, `running` or `stopped`; see `Phase`.
  * - It runs with replication (the option `copies`), or is _plain_. A plain node acknowledges nothing this way. If it has a data folder and another member has
  *   replication, it still lists its rules and bridges and receives events for them, so that a cluster can turn replication on node by node.
- * - Its lease on the list is `valid`, `expired` or in an `outage`. Reports are then acknowledged, held or turned away; see `ListLease`.
- * - A rule or bridge gets its events directly, or through a backlog while it is stuck; see `Backlogs`.
+ * - Its lease on the list is `valid`, `expired` or in an `outage`. While it is expired, reports still go to the known sinks, but their acknowledgement
+ *   waits for the renewal. In an outage they get `retry`; see `ListLease`.
+ * - A rule or bridge gets its events directly, or through a _backlog_ while it is stuck: a stream that stores them for it. A tenant's rule and the bridge
+ *   of a history get none; see `Backlogs`.
  * - An event belongs to the operator or to a tenant. One message can meet hundreds of a tenant's rules, so `TenantTurns` limits the work of each tenant in a
  *   turn of the event loop. Publishing, sending and receiving are each charged `keptDeliveryWeight` for a delivery. The operator's events never wait for that.
  *

@@ -49,7 +49,8 @@ const resolved = Promise.resolve();
  *
  * - A sink that is no longer listed needs nothing, so the attempt succeeds.
  * - A stream gets an append.
- * - For a rule or bridge with a backlog, the event is appended to that. The leader of the backlog later delivers it with `sendBatch`.
+ * - For a rule or bridge with a backlog, the event is appended to that.
+ *   It waits while the backlog opens or closes, and a full one takes only outputs. The leader of the backlog later delivers it with `sendBatch`.
  * - Any other rule or bridge gets it through the `SinkReceiver` of one of its nodes, which may be this one.
  */
 export class SinkSender {

@@ -4,15 +4,17 @@
  * takes it off the list of in-sync followers, goes on with the rest, and fills another node in the background.
  *
  * The list is stored in a *term*: a stretch of the log with one leader and the same followers. A *strict* stream also keeps the list in the registry,
- * which lets only a listed node take over, and it gives no receipt without a follower. Any other stream goes on alone if no node can follow, and its logs
- * are merged after a partition. In stored and wire names, `home` is the leader and `copy` a follower.
+ * which lets only a listed node take over, and it gives no receipt without a follower. Any other stream goes on alone while it gets its first follower,
+ * if there is no candidate, or if all have failed and one because of its disk. Its logs are merged after a partition.
+ * In stored and wire names, `home` is the leader and `copy` a follower.
  *
  * `CopyPolicy` says which followers the stream should have. `InSyncList` stores the list and confirms records, and has the invariants. `CopySet` runs a
  * session with each follower, and changes the list until it matches the policy. `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
  *
  * A follower goes through three stages, and never back:
  *
- * - `filling`: it catches up, and receipts do not wait for it. A degraded node that the stream can do without stays here, as a *learner*.
+ * - `filling`: it catches up, and receipts do not wait for it. A degraded node that the stream can do without stays here, as a *learner*. A complete
+ *   follower becomes one only in a new session.
  * - `joining`: it gets the last part, and receipts wait for it. Otherwise a busy stream would always have confirmed more than it has.
  * - `complete`: it has every confirmed record, and receipts still wait for it. Only now may it be listed.
  *
@@ -60,7 +62,7 @@ export class CopySet {
   #isAddingPaused = false;
   #nodesRevision = 0;
   #reconcileAtMs = Number.NEGATIVE_INFINITY;
-  /** The last follower that was lost. The warning is dropped if that one or a replacement catches up in time. */
+  /** The last follower that was lost. A delayed warning is dropped if that one catches up, or the stream is fully replicated, in time. */
   #pendingWarning: { readonly copy: string; readonly error: ClusterError; readonly atMs: number } | undefined;
   /** One warning is enough until the stream is fully replicated again. */
   #hasWarned = false;

@@ -56,7 +56,7 @@ const termStep = { strict: 0, notStrict: 2 };
  * |------------|------------------------------------------------------------------------------|------------------|---------------------|
  * | `stale`    | This leader has stored no list yet, or has lost a follower that it may name. | nothing          | `stored`, `alone`   |
  * | `stored`   | The stored list is `listed`.                                                 | with followers   | `changing`, `stale` |
- * | `changing` | A write has begun or failed, so the old or the new list may be stored.       | with both lists  | `stored`, `stale`   |
+ * | `changing` | A write to replace a `stored` list has begun or failed: either may be stored. | with both lists  | `stored`, `stale`   |
  * | `alone`    | The term names no follower. A strict stream is never alone.                  | its own disk     | `stale`             |
  *
  * A takeover is safe because of three invariants, which hold whichever followers are chosen:
