@@ -98,7 +98,7 @@ export interface BridgeDeps {
   readonly bus: BusApi;
   readonly queues: Queues;
   /** Until the result is called, a leader that does not run the bridge hands this queue to a node that does. */
-  readonly wishForLeader: (queue: string) => () => void;
+  readonly preferAsLeader: (queue: string) => () => void;
   /** Only with replication. */
   readonly sinks?: Sinks | undefined;
   /** Also without replication, because other nodes may have it. */

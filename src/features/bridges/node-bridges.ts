@@ -184,7 +184,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     self: node.name,
     bus: node.bus,
     queues: createQueues(streams),
-    wishForLeader: (queue) =>
+    preferAsLeader: (queue) =>
       streams.local === undefined ? () => undefined : streams.parts.directory.preferAsLeader(queue),
     sinks: durablePublisherOf(node),
     claims: nodeSinksOf(node),

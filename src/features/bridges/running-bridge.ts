@@ -24,7 +24,7 @@ export class RunningBridge {
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
   /** For each part, what ends the wish to be its leader. */
-  readonly #wishes: (() => void)[] = [];
+  readonly #preferences: (() => void)[] = [];
   #file: BridgeFile;
   #following: Promise<unknown> = Promise.resolve();
   #clearConcern: (() => void) | undefined;
@@ -82,7 +82,7 @@ export class RunningBridge {
     this.#clearConcern?.();
     await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
     this.runners.clear();
-    for (const end of this.#wishes.splice(0)) end();
+    for (const end of this.#preferences.splice(0)) end();
     this.intake.abandon();
   }
 
@@ -96,8 +96,8 @@ export class RunningBridge {
     // Queues of a version with more parts are still emptied.
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
     while (queues.has(queueName(name, length))) length += 1;
-    while (!this.#isStopped && this.#wishes.length < length) {
-      this.#wishes.push(this.#parts.wishForLeader(queueName(name, this.#wishes.length)));
+    while (!this.#isStopped && this.#preferences.length < length) {
+      this.#preferences.push(this.#parts.preferAsLeader(queueName(name, this.#preferences.length)));
     }
     const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
     const followed = await Promise.allSettled(Array.from({ length }, (_, part) => this.#followPart(part)));

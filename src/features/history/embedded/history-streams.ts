@@ -72,7 +72,7 @@ export class HistoryStreams {
   }
 
   /** Lets the other streams of a partition follow its inbox to this node, until the result is called. */
-  wishForLeaders(): Unlisten {
+  preferAsLeaders(): Unlisten {
     const parts =
       this.partition === undefined || this.streams.local === undefined
         ? []

@@ -61,7 +61,7 @@ export class LeaderSeat {
   async #serve(term: CancelSource): Promise<void> {
     const { clock, logger, concerns, streams } = this.#parts;
     let clear: (() => void) | undefined;
-    term.listen(streams.wishForLeaders());
+    term.listen(streams.preferAsLeaders());
     for (let tries = 0; !term.cancelled; tries += 1) {
       const sinceMs = clock.now();
       let reason: unknown;
