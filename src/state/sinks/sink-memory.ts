@@ -71,8 +71,9 @@ export class SinkMemory {
       if (this.#write(known) || this.#hasFailed) await store.stored();
       this.#hasFailed = false;
     } catch (error) {
-      if (!this.#hasFailed)
+      if (!this.#hasFailed) {
         logger.warn('the sinks in the data directory stay old until the disk takes them', { error });
+      }
       this.#hasFailed = true;
       this.saveSoon(saveAgainMs);
     }
