@@ -11,8 +11,8 @@ export interface MuteRecord extends Mute {
   readonly isEnded?: true;
 }
 
-/** Says whether a device has a label of a mute. */
-export type HasLabel = (device: string, label: string) => boolean;
+/** Says whether a device has a label of a mute; `undefined` while that is unknown. */
+export type HasLabel = (device: string, label: string) => boolean | undefined;
 
 /** For the operator, and for each tenant. Ended mutes count ten times less. */
 const limits = { operator: 1000, tenant: 100, endedFactor: 10, labels: 16 };
@@ -113,7 +113,8 @@ export class MuteTable {
       // Of a mute that has held for the key, only the label can stop to match.
       const isSure = id !== undefined && present[0]?.label === undefined;
       const device = !isSure && present.some(namesDevices) ? findDevice(state) : undefined;
-      const held = isSure ? present : present.filter((one) => this.#selects(one, device));
+      // In doubt an alarm stays as it is: a muted one stays muted, and a new one is announced.
+      const held = isSure ? present : present.filter((one) => this.#selects(one, device) ?? id !== undefined);
       const [last] = held.toSorted((left, right) => right.untilMs - left.untilMs);
       return last && this.#use(last, rule);
     };
@@ -124,7 +125,7 @@ export class MuteTable {
     return { id, untilMs };
   }
 
-  #selects(mute: Mute, device: string | undefined): boolean {
+  #selects(mute: Mute, device: string | undefined): boolean | undefined {
     if (device === undefined) return !namesDevices(mute);
     if ((mute.device ?? device) !== device) return false;
     if (mute.product !== undefined && mute.product !== nameToRef(device).product) return false;

@@ -16,7 +16,9 @@ export class MutedLabels {
   /** The labels of mutes that each device has. */
   #devices = new Map<string, readonly string[]>();
   #labels: readonly string[] = [];
-  /** The same by tenant. */
+  /** Those of them that no reading has completed yet. */
+  #unread: readonly string[] = [];
+  /** All of them by tenant. */
   #byTenant = new Map<string | undefined, readonly string[]>();
   #states: BusSubscription | undefined;
   /** While a reading runs: the devices with an event since it began. */
@@ -24,19 +26,22 @@ export class MutedLabels {
   #reading: Promise<void> = Promise.resolve();
   #isInDoubt = false;
 
-  /** `onLoss` is called when a device has lost such a label. */
+  /** `onLoss` is called when a device may have lost such a label. */
   constructor(node: HostNode, onLoss: () => void) {
     this.#node = node;
     this.#onLoss = onLoss;
   }
 
-  has(device: string, label: string): boolean {
-    return this.#devices.get(device)?.includes(label) === true;
+  /** `undefined` if that is not known yet, as after the start of a cluster whose directory answers later than its rules. */
+  has(device: string, label: string): boolean | undefined {
+    if (this.#devices.get(device)?.includes(label) === true) return true;
+    return this.#unread.includes(label) ? undefined : false;
   }
 
   /** Follows these labels. Resolves when they are read, or when that has failed; `repair` then retries. */
   follow(labels: readonly string[]): Promise<void> {
     const hasNew = labels.some((label) => !this.#labels.includes(label));
+    this.#unread = labels.filter((label) => this.#unread.includes(label) || !this.#labels.includes(label));
     this.#labels = labels;
     this.#byTenant = new Map();
     for (const label of labels) {
@@ -89,6 +94,9 @@ export class MutedLabels {
       }
     }
     for (const device of gone) if (!newer.has(device)) this.#set(device, {});
+    if (this.#newer !== newer || this.#unread.length === 0) return;
+    this.#unread = [];
+    this.#onLoss();
   }
 
   #onEvent(event: BusEvent): void {

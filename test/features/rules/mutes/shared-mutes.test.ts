@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { defineService } from '../../../../src/cluster/rpc/contract.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
+import { devicesContract } from '../../../../src/features/devices/operations.js';
 import type { HistoryNote } from '../../../../src/features/devices/api/history-notes.js';
 import { historyNotesOf } from '../../../../src/features/devices/api/history-notes.js';
 import type { Alarm, MuteRequest } from '../../../../src/features/rules/api/rule-state.js';
@@ -190,6 +191,31 @@ describe('a mute', () => {
       await pass(90_000),
       devices.map((device) => `${device} raised`),
     );
+  });
+
+  it('of a label holds its alarms after a restart, until the labels can be read', async () => {
+    const { rules, cluster, mute, send, pass, listen } = await start(['a'], rule.replace(/escalate.*/, ''), {
+      data: '/data',
+    });
+    const labels = { site: 'north' };
+    for (const device of ['p/1', 'p/2']) await cluster.settle(cluster.node('a').devices.put(device, { labels }));
+    await mute({ label: 'site=north', forMs: 3_600_000 });
+    assert.deepEqual([await send(1, 'p/1', 'p/2'), await pass(2000)], [[], []]);
+    cluster.failPower();
+    await cluster.settle(cluster.start('a', { data: '/data' }));
+    let isReady = false;
+    const directory = defineService(devicesContract.name, {
+      version: devicesContract.version,
+      methods: { list: call<unknown, object>() },
+    });
+    cluster.node('a').rpc.register(directory, {
+      list: () => (isReady ? { devices: [{ device: 'p/1', labels }] } : assert.fail('the directory is starting')),
+    });
+    listen();
+    await cluster.settle(rules.startRules('a'));
+    assert.deepEqual(await pass(30_000), []);
+    isReady = true;
+    assert.deepEqual(await pass(30_000), ['p/2 raised']);
   });
 
   it('and its end reach a node that was cut off, and one that starts later @slow', async () => {
