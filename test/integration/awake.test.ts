@@ -26,10 +26,11 @@ describe('a node that stays awake', () => {
     it(`sleeps at once over ${way} when it was not asked to stay awake`, async () => {
       const { turns, exchange } = await connect(opened, options);
       await exchange();
-      // The end of the turn in which the answer was read; waiting for it would be one for every look.
-      assert.equal(turns(), 1);
+      // The read asks for the end of its turn, unless it falls into the time slice before it. Waiting for the answer would ask once for every look.
+      const asked = turns();
+      assert.ok(asked <= 1, `${asked} turns`);
       await passTurns(20);
-      assert.equal(turns(), 1);
+      assert.equal(turns(), asked);
     });
   }
 });
