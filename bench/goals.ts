@@ -7,6 +7,21 @@ export function toPlantCase(rate: number, devices = 3000, lingerMaxMs?: number):
 }
 
 export const ordinaryCase = 'ordinary fleet of 10000 devices';
+
+/** Devices with persistent sessions that report to three nodes with a rule and a history. */
+export interface Fleet {
+  readonly title: string;
+  readonly devices: number;
+  readonly intervalSeconds: number;
+}
+
+/** The measured rows of the guide to sizing. Each has one long round. */
+export const sizedFleets: readonly Fleet[] = [
+  { title: 'sizing: 1000 devices every 60 s', devices: 1000, intervalSeconds: 60 },
+  { title: ordinaryCase, devices: 10_000, intervalSeconds: 60 },
+  { title: 'sizing: 10000 devices every 10 s', devices: 10_000, intervalSeconds: 10 },
+];
+
 export const idleCase = 'idle with 1000 devices';
 export const soakCase = 'soak of 30 minutes';
 

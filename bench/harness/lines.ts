@@ -221,7 +221,14 @@ export function isLine(value: unknown): value is Line {
 }
 
 /** The files that the report writes. Changes in them do not mark the checkout as changed. */
-const written = ['README.md', 'bench/README.md', 'bench/page.jsonl', 'bench/plots'];
+const written = [
+  'README.md',
+  'docs/guide/sizing.md',
+  'bench/README.md',
+  'bench/RESULTS.md',
+  'bench/page.jsonl',
+  'bench/plots',
+];
 
 /** The commit of a checkout, with `+` when files under version control differ from it. */
 export function commitOf(dir: string): string {

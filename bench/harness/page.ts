@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ordinaryCase } from '../goals.js';
+import { sizedFleets } from '../goals.js';
 import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.js';
 import { rootDir } from './paths.js';
 import { roundsMin } from './schedule.js';
@@ -107,7 +107,7 @@ function hasOurs(run: readonly Line[]): boolean {
 function isFull(run: readonly Line[], known: readonly Line[]): boolean {
   const listRounds = (lines: readonly Line[]): number[] =>
     lines.flatMap((line) => (line.kind === 'figure' && line.peer.startsWith('scalebus') ? [line.rounds] : []));
-  const needed = run[0]?.case === ordinaryCase ? 1 : roundsMin;
+  const needed = sizedFleets.some(({ title }) => title === run[0]?.case) ? 1 : roundsMin;
   return hasOurs(run) && Math.min(...listRounds(run)) >= Math.min(needed, ...listRounds(known));
 }
 

@@ -1,13 +1,14 @@
-/** `npm run bench -- report`: bench/README.md and its plots from the lines of bench/page.jsonl. */
+/** `npm run bench -- report`: the pages of figures and their plots, from the lines of bench/page.jsonl. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { goals as mainGoals } from '../goals.js';
 import { rootDir } from './paths.js';
-import { comparisonText, ordinaryText, tradeText } from './comparison.js';
+import { chartPath, comparisonChart, comparisonText, ordinaryText, tradeText } from './comparison.js';
 import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { pageFile, pageText } from './page.js';
+import { sizingPath, sizingText } from './sizing.js';
 import { type BarGroup, plotSvg } from './svg.js';
 import {
   absentTexts,
@@ -40,18 +41,47 @@ export interface ReportFile {
   readonly text: string;
 }
 
+const writtenMark = '<!-- Written by `npm run bench -- report` from bench/page.jsonl; a change by hand is lost. -->';
+
 /** Makes the files; writes nothing. */
-export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
+export function makeReport(input: ReportInput): ReportFile[] {
+  const chart = { path: chartPath, text: comparisonChart(input.lines) };
+  return [...makeResults(input), chart, { path: 'README.md', text: overviewText(input) }];
+}
+
+function overviewText({ lines, benches }: ReportInput): string {
+  const rows = benches.map(({ name, summary }) => {
+    const { size } = new Set(lines.flatMap((line) => (line.bench === name && line.kind === 'figure' ? line.case : [])));
+    return [`[\`${name}\`](RESULTS.md#${name})`, summary, size === 0 ? 'none' : String(size)];
+  });
+  const parts = [
+    '# Benchmarks',
+    writtenMark,
+    '`npm run bench` measures the cases on this page in about 22 minutes. [The method](METHOD.md) says how, and [the results](RESULTS.md) have every contender, the noise, and the goals that are met or missed.',
+    commitText(lines, benches),
+    '## At a glance',
+    `![The rates of calls, events and replicated writes](${chartPath})`,
+    digestText(lines),
+    ordinaryText(lines),
+    tradeText,
+    '## All benchmarks',
+    '`npm run bench -- all --suites NAME` measures one of these, and rewrites the pages.',
+    markdown(['name', 'what it measures', 'cases with figures'], rows, 2),
+    'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
+  ];
+  return `${parts.join('\n\n')}\n`;
+}
+
+function makeResults({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
-  const glance = ['## At a glance', digestText(lines), ordinaryText(lines), tradeText];
-  const parts = [head(), commitText(lines, benches), ...glance, goalsText(lines)];
+  const parts = [head(), goalsText(lines)];
   for (const { name, summary, note } of benches) {
     const mine = lines.filter((line) => line.bench === name);
     parts.push(
       `## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- all --suites ${name}\`.`,
     );
     if (note !== undefined) parts.push(note);
-    parts.push(mine.length === 0 ? 'It was not measured yet.' : runsText(mine));
+    parts.push(mine.length === 0 ? 'It was not measured for this release.' : runsText(mine));
     const figures = mine.filter((line) => line.kind === 'figure');
     for (const plot of plotsOf(name, figures, [...machineTexts(mine), versionsText(figures, entries, versions)])) {
       files.push(plot);
@@ -68,7 +98,7 @@ export function makeReport({ lines, benches, entries, versions }: ReportInput): 
   parts.push(settingsText(entries, lines, versions));
   const servers = new Set(lines.flatMap((line) => (line.kind === 'figure' ? (line.server ?? []) : [])));
   if (servers.size > 0) parts.push(`Servers: ${[...servers].join('; ')}.`);
-  files.push({ path: 'README.md', text: `${parts.join('\n\n')}\n` });
+  files.push({ path: 'RESULTS.md', text: `${parts.join('\n\n')}\n` });
   return files;
 }
 
@@ -79,11 +109,13 @@ export function writeReport({ lines, benches, entries }: Omit<ReportInput, 'vers
   const plots = join(rootDir, 'bench/plots');
   mkdirSync(plots, { recursive: true });
   for (const file of readdirSync(plots)) if (file.endsWith('.svg')) rmSync(join(plots, file));
-  const readme = join(rootDir, 'README.md');
-  writeFileSync(readme, withDigest(readFileSync(readme, 'utf8'), comparisonText(page)));
+  const digests = { 'README.md': comparisonText(page), [sizingPath]: sizingText(page) };
+  for (const [path, digest] of Object.entries(digests)) {
+    writeFileSync(join(rootDir, path), withDigest(readFileSync(join(rootDir, path), 'utf8'), digest));
+  }
   const written = [{ path: pageFile, text: pageText(page) }, ...files];
   for (const { path, text } of written) writeFileSync(join(rootDir, 'bench', path), text);
-  return ['README.md', ...written.map(({ path }) => `bench/${path}`)];
+  return [...Object.keys(digests), ...written.map(({ path }) => `bench/${path}`)];
 }
 
 /** The versions of the peers' packages that bench/peers locks. */
@@ -96,19 +128,17 @@ export function peerVersions(): Versions {
 
 function head(): string {
   const intro = [
-    '# Bench',
+    '# Benchmark results',
     '',
-    '<!-- Written by `npm run bench -- report` from bench/page.jsonl; a change by hand is lost. -->',
+    writtenMark,
     '',
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
-    '[The method](METHOD.md) says how they are measured. `npm run bench` measures the headline cases in about 22 minutes, and `npm run bench -- all` measures and writes the whole page.',
+    '[The overview](README.md) has the headlines, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',
     '- Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
     '- A commit with `+` had uncommitted changes.',
-    '',
-    'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
   return intro.join('\n');
 }
@@ -123,7 +153,7 @@ function commitText(lines: readonly Line[], benches: ReportInput['benches']): st
       const own = lines.filter(({ bench }) => bench === name);
       return own.length === 0 || own.some((line) => line.commit !== commit);
     });
-  if (behind.length === 0) return `All figures are from the commit ${commit}.`;
+  if (lines.every((line) => line.commit === commit)) return `All figures are from the commit ${commit}.`;
   const suites = behind.length === benches.length ? '' : ` --suites ${behind.join(',')}`;
   const command = `\`npm run bench -- all${suites}\``;
   return `**The figures are not all from one commit.** The newest are from ${commit}. At that commit, ${command} measures the others.`;

@@ -1,5 +1,5 @@
 /** `npm run bench -- plant`: paced reports of devices through broker, model, alarm rule and stream, beside what users would build instead. */
-import { goals, idleCase, listNeeded, ordinaryCase, toPlantCase } from '../goals.js';
+import { type Fleet, goals, idleCase, listNeeded, ordinaryCase, sizedFleets, toPlantCase } from '../goals.js';
 import { keepLines, type Outcome } from '../harness/lines.js';
 import { Sheet } from '../harness/sheet.js';
 import { median } from '../harness/stats.js';
@@ -57,7 +57,6 @@ export const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
 export const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
 const restSeconds = 20;
-const ordinaryDevices = 10_000;
 /** A node writes each changed device record within this time, and the limit writes two checkpoints. */
 const cycleSeconds = { node: 33, limit: 10 };
 export const peers: Readonly<Record<SystemName, string>> = {
@@ -85,10 +84,12 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
     console.error('plant is left out: it reads the costs from /proc of Linux');
     return { lines: [], isBroken: true, isFailed: false };
   }
-  const ofOrdinary = 'one long round for the ordinary fleet';
+  const ofFleet = 'one long round for a fleet';
   const methods = listSystems(options)
     .flatMap((name) => listParts(name, options))
-    .map(({ title }) => (title === ordinaryCase ? ofOrdinary : describeMethod({ ...options, warmSeconds })));
+    .map(({ title }) =>
+      sizedFleets.some((fleet) => fleet.title === title) ? ofFleet : describeMethod({ ...options, warmSeconds }),
+    );
   const sheet = new Sheet('plant', [...new Set(methods)].join(', and '));
   const found = new Map<string, Record<string, number>>();
   let isFailed = false;
@@ -160,9 +161,11 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
   const isChosen = (title: string): boolean =>
     !smoke && title.includes(only) && (!short || listNeeded('plant', title).includes(peers[name]));
   const hasReplicas = ['three nodes', 'release', 'limit'].includes(name);
-  const ordinary =
-    hasReplicas && (only === ordinaryCase || isChosen(ordinaryCase)) ? [toOrdinaryPart(name, options)] : [];
-  if (name === 'release' || only === ordinaryCase) return ordinary;
+  const fleets = sizedFleets
+    .filter(({ title }) => (title === ordinaryCase ? hasReplicas : name === 'three nodes'))
+    .filter(({ title }) => only === title || isChosen(title))
+    .map((fleet) => toFleetPart(fleet, name, options));
+  if (name === 'release' || only === ordinaryCase) return fleets;
   const possible = cases.filter(
     ({ hasHistory = false, lingerMaxMs }) =>
       (!hasHistory || isOurs(name)) && (lingerMaxMs === undefined || hasReplicas),
@@ -179,13 +182,13 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
     parts.push({ devices: 1000, title: idleCase, measure: (withWarm) => withWarm(measureRest) });
   }
   if (isChosen(highestCase)) parts.push({ devices: 3000, title: highestCase, measure: measureHighest });
-  return [...ordinary, ...parts];
+  return [...fleets, ...parts];
 }
 
 /** It has one round of whole cycles, because the median of short rounds would leave out periodic work. */
-function toOrdinaryPart(name: SystemName, { smoke }: BenchOptions): Part {
-  const rate = ordinaryDevices / 60;
-  const [devices, seconds] = smoke ? [300, 2] : [ordinaryDevices, cycleSeconds[name === 'limit' ? name : 'node']];
+function toFleetPart(fleet: Fleet, name: SystemName, { smoke }: BenchOptions): Part {
+  const rate = fleet.devices / fleet.intervalSeconds;
+  const [devices, seconds] = smoke ? [300, 2] : [fleet.devices, cycleSeconds[name === 'limit' ? name : 'node']];
   const measure = async (system: System): Promise<Figures> => {
     // After this cycle, the round inherits as much unwritten work as it leaves.
     await measureLoad(system, { rate, seconds });
@@ -194,7 +197,7 @@ function toOrdinaryPart(name: SystemName, { smoke }: BenchOptions): Part {
     return { cores: [(costs.cpuUs * rate) / 1e6], ...toFigures([costs]) };
   };
   const setup = { devices, hasSessions: true, hasHistory: true, hasStream: false };
-  return { ...setup, title: ordinaryCase, hasShortWarmUp: true, measure: (withWarm) => withWarm(measure) };
+  return { ...setup, title: fleet.title, hasShortWarmUp: true, measure: (withWarm) => withWarm(measure) };
 }
 
 async function measureCase(

@@ -15,6 +15,7 @@ import {
   replaceCases,
 } from '../../bench/harness/page.js';
 import { makeReport, peerVersions } from '../../bench/harness/report.js';
+import { sizingPath, sizingText } from '../../bench/harness/sizing.js';
 import { suites } from '../../bench/suites.js';
 import { someMachine as early } from './some-machine.js';
 
@@ -49,12 +50,22 @@ describe('the page of the bench', () => {
     }
   });
 
+  it('gives the guide to sizing its table, which tells measured rows from calculated ones', () => {
+    assert.equal(findDigest(readFileSync(sizingPath, 'utf8')), sizingText(lines), differs);
+    const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900 })]);
+    assert.deepEqual(text.split('\n').slice(2, 4), [
+      '| 10,000 | 60 s | 170 | 0.1 | 300 MiB | 5.2 GB | measured |',
+      '| 20,000 | 60 s | 330 | 0.2 | 600 MiB | 10 GB | calculated |',
+    ]);
+  });
+
   it('shows the p99 beside the CPU time of a report', () => {
     const run = [
       plantLine(toPlantCase(3000), 'scalebus-three-nodes', { 'CPU us': 200, 'p99 ms': 230 }),
       plantLine(toPlantCase(3000), 'mosquitto', { 'CPU us': 40, 'p99 ms': 3 }),
     ];
-    assert.match(comparisonText(run), /200 at p99 230 ms .* 40 at p99 3 ms/);
+    const stack = plantLine(toPlantCase(3000), 'stack', { 'CPU us': 100, 'p99 ms': 4 });
+    assert.match(comparisonText([...run, stack]), /100 µs at p99 4 ms[^]*200 µs at p99 230 ms/);
     assert.match(digestText(run), /200 µs at p99 230 ms \| \*\*40 µs\*\* at p99 3 ms/);
   });
 

@@ -9,14 +9,14 @@ const benches = [{ name: 'rpc', summary: 'request and response' }];
 describe('bench report', () => {
   it('says in how many rounds each line was measured', () => {
     const files = makeReport({ lines: [figure('scalebus', 9, 4)], benches, entries: [], versions: {} });
-    const readme = files.find(({ path }) => path === 'README.md');
+    const readme = files.find(({ path }) => path === 'RESULTS.md');
     assert.match(readme?.text ?? '', /\| case \| peer \| rounds \|[^]+\| 100 B x64 \| scalebus \| 4 \|/);
   });
 
   it('marks the best rate of a case, which may be that of another system but not of the bare sockets', () => {
     const ratesOf = (...lines: readonly Line[]): string[] => {
       const files = makeReport({ lines, benches, entries: [], versions: {} });
-      const text = files.find(({ path }) => path === 'README.md')?.text ?? '';
+      const text = files.find(({ path }) => path === 'RESULTS.md')?.text ?? '';
       return [...text.matchAll(/^\| 100 B x64 \| (\S+) \| 5 \| (\S+) \|/gm)].map((match) => `${match[1]} ${match[2]}`);
     };
     const both = [figure('limit', 9), figure('scalebus-awake', 8), figure('scalebus', 2)];
@@ -44,7 +44,7 @@ describe('bench report', () => {
       entries: [entry],
       versions: { moleculer: '0.15.2' },
     });
-    const readme = files.find(({ path }) => path === 'README.md')?.text ?? '';
+    const readme = files.find(({ path }) => path === 'RESULTS.md')?.text ?? '';
     for (const text of ['some processor', 'v20.20.2', 'abc1234', 'moleculer 0.15.2', 'limit: one slab', '2026-01-01']) {
       assert.ok(readme.includes(text), text);
     }
@@ -80,7 +80,9 @@ describe('bench report', () => {
 
   it('names the cases that were measured again on the same day', () => {
     const again = { ...figure('scalebus', 1), case: 'again', at: '2026-01-01T07:53:00.000Z' };
-    const text = makeReport({ lines: [figure('scalebus', 1), again], benches, entries: [], versions: {} }).at(-1)?.text;
+    const text = makeReport({ lines: [figure('scalebus', 1), again], benches, entries: [], versions: {} }).find(
+      ({ path }) => path === 'RESULTS.md',
+    )?.text;
     assert.match(text ?? '', /00:00 UTC: 100 B x64\.\n.+07:53 UTC: again\./);
   });
 
@@ -91,7 +93,7 @@ describe('bench report', () => {
   });
 
   it('says so when nothing was measured', () => {
-    const [readme] = makeReport({ lines: [], benches, entries: [], versions: {} });
+    const readme = makeReport({ lines: [], benches, entries: [], versions: {} }).at(-1);
     assert.ok(readme?.text.includes('Nothing was measured yet'));
   });
 });

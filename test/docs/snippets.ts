@@ -19,7 +19,14 @@ export function findDocuments(): string[] {
   const guides = readdirSync(join(rootFolder, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name.replaceAll('\\', '/')}`);
-  return ['README.md', 'CONTRIBUTING.md', 'bench/README.md', 'bench/METHOD.md', ...guides.toSorted()];
+  return [
+    'README.md',
+    'CONTRIBUTING.md',
+    'bench/README.md',
+    'bench/RESULTS.md',
+    'bench/METHOD.md',
+    ...guides.toSorted(),
+  ];
 }
 
 /** One fenced block with what stands behind its fence. */

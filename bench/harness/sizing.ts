@@ -1,0 +1,58 @@
+/** The table of docs/guide/sizing.md: measured fleets, and larger ones that are calculated from them. */
+import { type Fleet, sizedFleets } from '../goals.js';
+import type { FigureLine, Line } from './lines.js';
+import { findFigure, findResult } from './verdicts.js';
+
+/** The page with the table, from the root of the repository. */
+export const sizingPath = 'docs/guide/sizing.md';
+
+const nodes = 3;
+const calculatedDevices = [20_000, 50_000];
+const readingsPerReport = 3;
+/** The goal of the bench `history` for values with one or two decimals. */
+const bytesPerReading = 4;
+const monthSeconds = 30 * 86_400;
+
+/** The table as Markdown, with the sentences that say where each column comes from. */
+export function sizingText(lines: readonly Line[]): string {
+  const measured = sizedFleets.flatMap((fleet) => {
+    const line = findResult(lines, 'plant', fleet.title, 'scalebus-three-nodes');
+    return line?.kind === 'figure' ? [{ fleet, line }] : [];
+  });
+  if (measured.length === 0) return 'No fleet was measured yet.';
+  const devicesMax = Math.max(...measured.map(({ fleet }) => fleet.devices));
+  const largest = measured.filter(({ fleet }) => fleet.devices === devicesMax);
+  const runs = new Set(
+    measured.map(({ line }) => `${line.cpu} with ${line.cores} cores, Node.js ${line.node}, commit ${line.commit}`),
+  );
+  return [
+    '| devices | report interval | reports per second | busy cores per node | memory per node | 30 days of history per node | CPU and memory |',
+    '| ---: | ---: | ---: | ---: | ---: | ---: | --- |',
+    ...measured.map(({ fleet, line }) => toRow(fleet.devices, fleet, line)),
+    ...calculatedDevices.flatMap((devices) => largest.map(({ fleet, line }) => toRow(devices, fleet, line))),
+    '',
+    `The measured rows are averages over three nodes on one machine (${[...runs].join('; ')}).`,
+    `The calculated rows scale those of ${toDigits(devicesMax)} devices in proportion, although part of a node's cost is fixed.`,
+    `Disk space is always calculated, for ${readingsPerReport} readings per report and ${bytesPerReading} bytes per reading, which assumes values with one or two decimals.`,
+  ].join('\n');
+}
+
+function toRow(devices: number, fleet: Fleet, line: FigureLine): string {
+  const rate = devices / fleet.intervalSeconds;
+  const perNode = (figure: string): number => ((findFigure(line, figure) ?? NaN) * devices) / fleet.devices / nodes;
+  const cells = [
+    toDigits(devices),
+    `${fleet.intervalSeconds} s`,
+    toDigits(rate),
+    toDigits(perNode('cores')),
+    `${toDigits(perNode('MiB'))} MiB`,
+    `${toDigits((rate * monthSeconds * readingsPerReport * bytesPerReading) / 1e9)} GB`,
+    devices === fleet.devices ? 'measured' : 'calculated',
+  ];
+  return `| ${cells.join(' | ')} |`;
+}
+
+/** One run supports no more than two digits. */
+function toDigits(value: number): string {
+  return value.toLocaleString('en', { maximumSignificantDigits: 2 });
+}
