@@ -37,7 +37,13 @@ const rates: readonly Row[] = [
     text: 'Device events to another process',
     bench: 'bus',
     case: '1:1 iot',
-    names: { scalebus: 'scalebus', 'nats-batched': 'NATS, batched by the app', nats: 'NATS', moleculer: 'Moleculer' },
+    names: {
+      scalebus: 'scalebus',
+      'nats-batched': 'NATS, batched by the app',
+      'zeromq-batched': 'ZeroMQ, batched by the app',
+      'nats-msgpackr': 'NATS, MessagePack',
+      moleculer: 'Moleculer',
+    },
   },
   {
     text: 'Records to a stream with three replicas and fsync',
@@ -57,7 +63,11 @@ const costs: readonly Row[] = [
     names: { scalebus: '', mosquitto: 'mosquitto', aedes: 'Aedes' },
   },
   { ...reports, text: 'a report through broker, rule and storage', names: { 'scalebus-one-node': '', stack } },
-  { ...reports, text: 'the same with three replicas', names: { 'scalebus-three-nodes': '' } },
+  {
+    ...reports,
+    text: 'the same with three replicas',
+    names: { 'scalebus-three-nodes': '', stack: 'as above, without replicas' },
+  },
 ];
 
 const ordinary: Row = {
@@ -92,7 +102,7 @@ export function comparisonText(lines: readonly Line[]): string {
     '| --- | --- | --- |',
     ...rows,
     '',
-    `The reports arrive at 3,000 per second. ${tradeText}`,
+    `The reports arrive at 3,000 per second. mosquitto and the single node acknowledge from memory, and the replicas after their fsync. ${tradeText}`,
     '',
     `${ordinary.text} ${listCells(ordinary, lines, 'cores')[0]}.`,
     '',

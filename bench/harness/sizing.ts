@@ -7,7 +7,9 @@ import { findFigure, findResult } from './verdicts.js';
 export const sizingPath = 'docs/guide/sizing.md';
 
 const nodes = 3;
-const calculatedDevices = [20_000, 50_000];
+/** The fleets of this size are the base of the calculated rows. */
+const baseDevices = 10_000;
+const calculatedDevices = [20_000, 40_000];
 const readingsPerReport = 3;
 /** The goal of the bench `history` for values with one or two decimals. */
 const bytesPerReading = 4;
@@ -20,8 +22,8 @@ export function sizingText(lines: readonly Line[]): string {
     return line?.kind === 'figure' ? [{ fleet, line }] : [];
   });
   if (measured.length === 0) return 'No fleet was measured yet.';
-  const devicesMax = Math.max(...measured.map(({ fleet }) => fleet.devices));
-  const largest = measured.filter(({ fleet }) => fleet.devices === devicesMax);
+  const bases = measured.filter(({ fleet }) => fleet.devices === baseDevices);
+  const missing = sizedFleets.filter((one) => !measured.some(({ fleet }) => fleet === one));
   const runs = new Set(
     measured.map(({ line }) => `${line.cpu} with ${line.cores} cores, Node.js ${line.node}, commit ${line.commit}`),
   );
@@ -29,11 +31,15 @@ export function sizingText(lines: readonly Line[]): string {
     '| devices | report interval | reports per second | busy cores per node | memory per node | 30 days of history per node | CPU and memory |',
     '| ---: | ---: | ---: | ---: | ---: | ---: | --- |',
     ...measured.map(({ fleet, line }) => toRow(fleet.devices, fleet, line)),
-    ...calculatedDevices.flatMap((devices) => largest.map(({ fleet, line }) => toRow(devices, fleet, line))),
+    ...calculatedDevices.flatMap((devices) => bases.map(({ fleet, line }) => toRow(devices, fleet, line))),
     '',
     `The measured rows are averages over three nodes on one machine (${[...runs].join('; ')}).`,
-    `The calculated rows scale those of ${toDigits(devicesMax)} devices in proportion, although part of a node's cost is fixed.`,
+    'Those nodes share the pages of Node.js itself, so a node on its own machine needs some more memory.',
+    `The calculated rows scale those of ${toDigits(baseDevices)} devices in proportion, including the fixed cost of a node, so they are probably too high.`,
     `Disk space is always calculated, for ${readingsPerReport} readings per report and ${bytesPerReading} bytes per reading, which assumes values with one or two decimals.`,
+    ...missing.map(
+      ({ devices, intervalSeconds }) => `${toDigits(devices)} devices at ${intervalSeconds} s have no result.`,
+    ),
   ].join('\n');
 }
 

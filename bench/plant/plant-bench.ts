@@ -197,7 +197,12 @@ function toFleetPart(fleet: Fleet, name: SystemName, { smoke }: BenchOptions): P
     return { cores: [(costs.cpuUs * rate) / 1e6], ...toFigures([costs]) };
   };
   const setup = { devices, hasSessions: true, hasHistory: true, hasStream: false };
-  return { ...setup, title: fleet.title, hasShortWarmUp: true, measure: (withWarm) => withWarm(measure) };
+  return {
+    ...setup,
+    title: fleet.title,
+    hasShortWarmUp: fleet.title === ordinaryCase,
+    measure: (withWarm) => withWarm(measure),
+  };
 }
 
 async function measureCase(
