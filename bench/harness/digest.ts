@@ -7,7 +7,7 @@ import { findFigure, findResult, findSpread, waitText } from './verdicts.js';
 
 /** The marks in README.md between which the report writes. */
 export const digestMarks = {
-  begin: '<!-- figures: written by `npm run bench -- report`; a change by hand is refused by a test -->',
+  begin: '<!-- figures: generated from bench/page.jsonl; a change by hand is refused by a test -->',
   end: '<!-- /figures -->',
 } as const;
 
