@@ -22,6 +22,7 @@ export const sizedFleets: readonly Fleet[] = [
   { title: 'sizing: 10000 devices every 10 s', devices: 10_000, intervalSeconds: 10 },
 ];
 
+export const highestCase = 'highest rate of 3000 devices';
 export const idleCase = 'idle with 1000 devices';
 export const soakCase = 'soak of 30 minutes';
 

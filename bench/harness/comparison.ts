@@ -1,8 +1,8 @@
 /** The chart and the table in the README of the package: the systems between which a reader chooses, whichever of them wins. */
-import { ordinaryCase, toPlantCase } from '../goals.js';
+import { highestCase, ordinaryCase, toPlantCase } from '../goals.js';
 import type { Line } from './lines.js';
 import { type Bar, plotSvg } from './svg.js';
-import { amount } from './table.js';
+import { amount, toDigits } from './table.js';
 import { findFigure, findResult, waitText } from './verdicts.js';
 
 interface Row {
@@ -55,13 +55,10 @@ const rates: readonly Row[] = [
 
 const stack = 'mosquitto, Node.js and PostgreSQL';
 const reports = { bench: 'plant', case: toPlantCase(3000) };
+const brokers = { bench: 'mqtt', names: { scalebus: '', mosquitto: 'mosquitto', aedes: 'Aedes' } };
 const costs: readonly Row[] = [
-  {
-    text: 'an MQTT message at QoS 1',
-    bench: 'mqtt',
-    case: 'pairs, QoS 1, singly',
-    names: { scalebus: '', mosquitto: 'mosquitto', aedes: 'Aedes' },
-  },
+  { ...brokers, text: 'an MQTT message at QoS 1', case: 'pairs, QoS 1, singly' },
+  { ...brokers, text: 'the same to a persistent session', case: 'pairs, QoS 1, singly, persistent' },
   { ...reports, text: 'a report through broker, rule and storage', names: { 'scalebus-one-node': '', stack } },
   {
     ...reports,
@@ -69,6 +66,17 @@ const costs: readonly Row[] = [
     names: { 'scalebus-three-nodes': '', stack: 'as above, without replicas' },
   },
 ];
+
+const highest: Row = {
+  text: 'The highest sustained rates, in reports per second, are about',
+  bench: 'plant',
+  case: highestCase,
+  names: {
+    'scalebus-one-node': 'one node',
+    'scalebus-three-nodes': 'three nodes that share the machine',
+    stack: `${stack}; a lower bound`,
+  },
+};
 
 const ordinary: Row = {
   text: 'When 10,000 devices report once a minute to three nodes with a rule and a history, the nodes together use',
@@ -102,11 +110,12 @@ export function comparisonText(lines: readonly Line[]): string {
     '| --- | --- | --- |',
     ...rows,
     '',
-    `The reports arrive at 3,000 per second. mosquitto and the single node acknowledge from memory, and the replicas after their fsync. ${tradeText}`,
+    `The reports arrive at 3,000 per second. The replicas acknowledge after their fsync, and all others from memory. ${tradeText}`,
     '',
+    `${highest.text} ${new Intl.ListFormat('en-GB').format(listCells(highest, lines, 'reports/s'))}.`,
     `${ordinary.text} ${listCells(ordinary, lines, 'cores')[0]}.`,
     '',
-    `Measured on ${listRuns([...rates, ...costs, ordinary], lines).join('; ')}.`,
+    `Measured on ${listRuns([...rates, ...costs, highest, ordinary], lines).join('; ')}.`,
   ].join('\n');
 }
 
@@ -127,7 +136,9 @@ function listResults(row: Row, lines: readonly Line[], figure: string): Bar[] {
     if (line?.kind !== 'figure') return { label, value: 0, text: line?.kind === 'failed' ? 'failed' : 'not measured' };
     const value = findFigure(line, figure) ?? 0;
     const unit = { 'CPU us': ' µs', cores: ` cores and ${amount(findFigure(line, 'MiB'))} MiB` }[figure] ?? '';
-    return { label, value, text: amount(value) + unit + waitText(line, figure) };
+    // The search for the highest rate has steps of a quarter.
+    const digits = figure === 'reports/s' ? toDigits(value) : amount(value);
+    return { label, value, text: digits + unit + waitText(line, figure) };
   });
 }
 

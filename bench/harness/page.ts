@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { sizedFleets } from '../goals.js';
+import { highestCase, idleCase, sizedFleets, soakCase } from '../goals.js';
 import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.js';
 import { rootDir } from './paths.js';
 import { roundsMin } from './schedule.js';
@@ -107,8 +107,14 @@ function hasOurs(run: readonly Line[]): boolean {
 function isFull(run: readonly Line[], known: readonly Line[]): boolean {
   const listRounds = (lines: readonly Line[]): number[] =>
     lines.flatMap((line) => (line.kind === 'figure' && line.peer.startsWith('scalebus') ? [line.rounds] : []));
-  const needed = sizedFleets.some(({ title }) => title === run[0]?.case) ? 1 : roundsMin;
+  const needed = run.some(hasOneRound) ? 1 : roundsMin;
   return hasOurs(run) && Math.min(...listRounds(run)) >= Math.min(needed, ...listRounds(known));
+}
+
+/** These cases have one round, whatever `--rounds` says. The history is written only once, too. */
+function hasOneRound(line: Line): boolean {
+  const names = [highestCase, idleCase, soakCase, ...sizedFleets.map(({ title }) => title)];
+  return names.includes(line.case) || (line.kind === 'figure' && line.figures?.['bytes for a reading'] !== undefined);
 }
 
 /** Names the contenders of the page that a run skipped. A missing server or a failure does not count as skipped. */
@@ -134,8 +140,9 @@ function startOf(run: readonly Line[]): string {
   return run[0]?.at ?? '';
 }
 
-function groupLines(lines: readonly Line[], keyOf: (line: Line) => string): Map<string, Line[]> {
-  const groups = new Map<string, Line[]>();
+/** Groups lines by a key, in the order of their first appearance. */
+export function groupLines<One extends Line>(lines: readonly One[], keyOf: (line: One) => string): Map<string, One[]> {
+  const groups = new Map<string, One[]>();
   for (const line of lines) {
     const group = groups.get(keyOf(line));
     if (group === undefined) groups.set(keyOf(line), [line]);

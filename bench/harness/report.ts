@@ -7,7 +7,7 @@ import { rootDir } from './paths.js';
 import { chartPath, comparisonChart, comparisonText, ordinaryText, tradeText } from './comparison.js';
 import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
-import { pageFile, pageText } from './page.js';
+import { groupLines, pageFile, pageText } from './page.js';
 import { sizingPath, sizingText } from './sizing.js';
 import { type BarGroup, plotSvg } from './svg.js';
 import {
@@ -52,7 +52,12 @@ export function makeReport(input: ReportInput): ReportFile[] {
 function overviewText({ lines, benches }: ReportInput): string {
   const rows = benches.map(({ name, summary }) => {
     const { size } = new Set(lines.flatMap((line) => (line.bench === name && line.kind === 'figure' ? line.case : [])));
-    return [`[\`${name}\`](RESULTS.md#${name})`, summary, size === 0 ? 'none' : String(size)];
+    const hasSection = lines.some(({ bench }) => bench === name);
+    return [
+      hasSection ? `[\`${name}\`](RESULTS.md#${name})` : `\`${name}\``,
+      summary,
+      size === 0 ? 'none' : String(size),
+    ];
   });
   const parts = [
     '# Benchmarks',
@@ -67,7 +72,7 @@ function overviewText({ lines, benches }: ReportInput): string {
     '## All benchmarks',
     '`npm run bench -- all --suites NAME` measures one of these, and rewrites the pages.',
     markdown(['name', 'what it measures', 'cases with figures'], rows, 2),
-    'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
+    '[Membership](membership/README.md), [failover times](../docs/internals/fault-tests.md#times) and [reconnect storms](../docs/internals/plant.md#reconnect-storms) have pages of their own.',
   ];
   return `${parts.join('\n\n')}\n`;
 }
@@ -77,17 +82,18 @@ function makeResults({ lines, benches, entries, versions }: ReportInput): Report
   const parts = [head(), goalsText(lines)];
   for (const { name, summary, note } of benches) {
     const mine = lines.filter((line) => line.bench === name);
+    if (mine.length === 0) continue;
     parts.push(
       `## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- all --suites ${name}\`.`,
     );
     if (note !== undefined) parts.push(note);
-    parts.push(mine.length === 0 ? 'It was not measured for this release.' : runsText(mine));
+    parts.push(runsText(mine));
     const figures = mine.filter((line) => line.kind === 'figure');
     for (const plot of plotsOf(name, figures, [...machineTexts(mine), versionsText(figures, entries, versions)])) {
       files.push(plot);
       parts.push(`![${name}](${plot.path})`);
     }
-    if (figures.length > 0) parts.push(figureTable(figures));
+    parts.push(...groupByColumns(figures).map(figureTable));
     const ratios = ratioRows(figures);
     if (ratios.length > 0) parts.push(markdown(ratioHead, ratios, 3));
     const goals = mine.filter((line) => line.kind === 'goal');
@@ -133,7 +139,7 @@ function head(): string {
     writtenMark,
     '',
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
-    '[The overview](README.md) has the headlines, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
+    '[The overview](README.md) has the headlines and lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',
@@ -163,7 +169,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. The sections below have further goals.';
+    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Do not assume that a goal which is not measured would be met. The sections below have further goals.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 
@@ -238,6 +244,12 @@ function groupsOf(figures: readonly FigureLine[], value: (line: FigureLine) => n
     });
     return bars.length === 0 ? [] : [{ title, bars }];
   });
+}
+
+/** Only cases with the same columns share a table. One table for all would be too wide, and mostly empty. */
+function groupByColumns(figures: readonly FigureLine[]): FigureLine[][] {
+  const cases = groupLines(figures, (line) => line.case);
+  return [...groupLines(figures, (line) => figureCells(cases.get(line.case) ?? []).head.join()).values()];
 }
 
 function figureTable(figures: readonly FigureLine[]): string {

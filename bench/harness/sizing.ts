@@ -1,6 +1,7 @@
 /** The table of docs/guide/sizing.md: measured fleets, and larger ones that are calculated from them. */
 import { type Fleet, sizedFleets } from '../goals.js';
 import type { FigureLine, Line } from './lines.js';
+import { toDigits } from './table.js';
 import { findFigure, findResult } from './verdicts.js';
 
 /** The page with the table, from the root of the repository. */
@@ -56,9 +57,4 @@ function toRow(devices: number, fleet: Fleet, line: FigureLine): string {
     devices === fleet.devices ? 'measured' : 'calculated',
   ];
   return `| ${cells.join(' | ')} |`;
-}
-
-/** One run supports no more than two digits. */
-function toDigits(value: number): string {
-  return value.toLocaleString('en', { maximumSignificantDigits: 2 });
 }

@@ -140,6 +140,11 @@ export function amount(value: number | undefined): string {
   return size >= 1000 ? Math.round(value).toString() : trim(value);
 }
 
+/** Rounds to two digits, because one run supports no more. */
+export function toDigits(value: number): string {
+  return value.toLocaleString('en', { maximumSignificantDigits: 2 });
+}
+
 function trim(value: number): string {
   return Number(value.toPrecision(3)).toString();
 }

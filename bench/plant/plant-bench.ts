@@ -1,5 +1,14 @@
 /** `npm run bench -- plant`: paced reports of devices through broker, model, alarm rule and stream, beside what users would build instead. */
-import { type Fleet, goals, idleCase, listNeeded, ordinaryCase, sizedFleets, toPlantCase } from '../goals.js';
+import {
+  type Fleet,
+  goals,
+  highestCase,
+  idleCase,
+  listNeeded,
+  ordinaryCase,
+  sizedFleets,
+  toPlantCase,
+} from '../goals.js';
 import { keepLines, type Outcome } from '../harness/lines.js';
 import { Sheet } from '../harness/sheet.js';
 import { median } from '../harness/stats.js';
@@ -52,7 +61,6 @@ const cases: readonly Case[] = [
   { devices: 15_000, rate: 3000, lingerMaxMs: 0 },
 ];
 const smokeCase: Case = { devices: 100, rate: 500 };
-const highestCase = 'highest rate of 3000 devices';
 export const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
 export const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;

@@ -4,7 +4,7 @@ import { compile } from '../../bench/harness/compile.js';
 import type { Given } from '../../bench/plant/reports.js';
 import { withSystem } from '../../bench/plant/systems.js';
 
-/** Twice the highest rate of three nodes on two cores, which bench/README.md gives. */
+/** At least twice the highest rate of three nodes on two cores, which bench/RESULTS.md gives. */
 const rate = 12_000;
 const [devices, warmRate] = [3000, 500];
 const [loadMs, sampleMs] = [60_000, 5000];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { entries } from '../../bench/contenders.js';
-import { goals, ordinaryCase, toPlantCase } from '../../bench/goals.js';
+import { goals, highestCase, idleCase, ordinaryCase, soakCase, toPlantCase } from '../../bench/goals.js';
 import { comparisonText, ordinaryText } from '../../bench/harness/comparison.js';
 import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
@@ -57,6 +57,11 @@ describe('the page of the bench', () => {
       '| 10,000 | 60 s | 170 | 0.1 | 300 MiB | 5.2 GB | measured |',
       '| 20,000 | 60 s | 330 | 0.2 | 600 MiB | 10 GB | calculated |',
     ]);
+  });
+
+  it('rounds the highest rate to two digits', () => {
+    const line = plantLine(highestCase, 'scalebus-one-node', { 'reports/s': 7276 });
+    assert.match(comparisonText([line]), /about 7,300 \(one node\), not measured \(three nodes/);
   });
 
   it('shows the p99 beside the CPU time of a report', () => {
@@ -142,6 +147,14 @@ describe('the lines of the page', () => {
   it('take one round for a case that has no more', () => {
     const once = [figure(late, 'scalebus', 1)];
     assert.deepEqual(nextPage([figure(early, 'scalebus', 1)], once).lines, once);
+  });
+
+  it('take such a case also if the page does not have it yet', () => {
+    const runs = [
+      ...[highestCase, idleCase, soakCase].map((name) => plantLine(name, 'scalebus-three-nodes', { MiB: 1 })),
+      { ...plantLine('200 devices: writing', 'scalebus', { 'bytes for a reading': 3 }), bench: 'history' },
+    ];
+    assert.deepEqual(nextPage([], runs), { lines: runs, refused: [] });
   });
 
   it('keep the commit of each case that a short run leaves out, and no old peer in the others', () => {

@@ -86,6 +86,28 @@ describe('bench report', () => {
     assert.match(text ?? '', /00:00 UTC: 100 B x64\.\n.+07:53 UTC: again\./);
   });
 
+  it('gives cases with other columns a table of their own', () => {
+    const lines = [
+      figure('scalebus', 1),
+      { ...figure('scalebus', 1), case: 'other', figures: { MiB: 2 } },
+      figure('nats', 1),
+    ];
+    const results = makeReport({ lines, benches, entries: [], versions: {} }).find(({ path }) => path === 'RESULTS.md');
+    const tables = results?.text.split('\n\n').filter((part) => part.startsWith('| case | peer |')) ?? [];
+    assert.deepEqual(
+      tables.map((table) => table.match(/MiB|other|nats/g)),
+      [['nats'], ['MiB', 'other']],
+    );
+  });
+
+  it('lists a bench without results in the overview, and gives it no section', () => {
+    const both = [...benches, { name: 'bus', summary: 'events' }];
+    const files = makeReport({ lines: [figure('scalebus', 1)], benches: both, entries: [], versions: {} });
+    const text = files.map((file) => file.text).join('\n');
+    assert.match(text, /\| `bus` \| events \| none \|/);
+    assert.deepEqual(text.match(/#+ ?(?:rpc|bus)\b/g), ['## rpc', '#rpc']);
+  });
+
   it('draws each bar in proportion to its value', () => {
     const lines = [figure('scalebus', 100), figure('nats', 1000)];
     const [plot] = makeReport({ lines, benches, entries: [], versions: {} });
