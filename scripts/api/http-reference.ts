@@ -42,7 +42,7 @@ ${rows.join('')}
 ## Only on the command line
 
 These commands need no node, or they load code, write files or connect to any address that they are given. That needs a shell or the key of the cluster.
-Over HTTP, only resources and rules can name other servers, and [their rights](../guide/console.md#who-may-use-it) are for administrators.
+Over HTTP, only resources and rules can name other servers, and [their permissions](../guide/console.md#who-may-use-it) are for administrators.
 
 | command | why it has no address |
 |---|---|
