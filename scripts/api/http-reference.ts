@@ -44,7 +44,7 @@ ${rows.join('')}
 These commands need no node, or they load code, write files or connect to any address that they are given. That needs a shell or the key of the cluster.
 Over HTTP, only resources and rules can name other servers, and [their permissions](../guide/console.md#who-may-use-it) are for administrators.
 
-| command | why it has no address |
+| command | why it has no endpoint |
 |---|---|
 | \`node\` | It starts a process. |
 ${others.join('')}`;

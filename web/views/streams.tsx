@@ -89,7 +89,7 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
               <Action
                 label="Reset"
                 isDangerous
-                question={`${name} goes on from another position. It then repeats or skips events.`}
+                question={`${name} continues from another position. It then repeats or skips events.`}
                 fields={[{ name: 'from', label: 'Position', hint: 'start, new, or a sequence', isRequired: true }]}
                 run={({ from = '' }) =>
                   post('streams/{stream}/reset', {

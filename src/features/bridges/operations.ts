@@ -82,7 +82,7 @@ export const operations = [
     http: 'POST /api/bridges/resume',
     cli: {
       usage: 'bridge resume <name>',
-      show: ({ print }, _done, { name }) => print({ name, paused: false }, `bridge ${name} goes on`),
+      show: ({ print }, _done, { name }) => print({ name, paused: false }, `bridge ${name} is resumed`),
     },
   }),
   defineOperation({

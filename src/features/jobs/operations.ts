@@ -74,7 +74,7 @@ export const operations = [
     flags: fields({
       state,
       limit: flag('--limit <N>', 'most runs; 100 unless given', aboveZero),
-      after: flag('--after <CURSOR>', 'go on where an earlier list has ended'),
+      after: flag('--after <CURSOR>', 'continue where an earlier list ended'),
     }),
     run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {
       if (job === undefined) {

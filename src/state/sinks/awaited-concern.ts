@@ -15,7 +15,7 @@ export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefi
     kind: 'stopped',
     subject: 'takers of an earlier registry',
     message: `The registry is new, and these are not back, so reports on their topics are not acknowledged: ${names}${more}.`,
-    remedy: `${toRemedy(first)} To go on without all of them: scalebus registry delete ${awaitedRoot}`,
+    remedy: `${toRemedy(first)} To continue without all of them: scalebus registry delete ${awaitedRoot}`,
   };
 }
 
@@ -30,7 +30,7 @@ export function explainSilence(
     return { cause: 'it is away', remedy: toRemedy(sink), isAway: true, nodes };
   }
   const away = nodes.filter((node) => !running.includes(node));
-  const start = away.length === 0 ? '' : ` Start the nodes that are away (${away.join(', ')}).`;
+  const start = away.length === 0 ? '' : ` Start the missing nodes (${away.join(', ')}).`;
   // A rule answers only when its outputs are stored.
   const first =
     sink.kind === 'rule'
@@ -38,7 +38,7 @@ export function explainSilence(
       : 'Check';
   return {
     cause: 'it does not answer in time',
-    remedy: `${first} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then go on by themselves.`,
+    remedy: `${first} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then resume automatically.`,
     isAway: false,
   };
 }
@@ -48,9 +48,9 @@ function toRemedy(sink: SinkEntry): string {
   const { kind, name, isAwaited } = sink;
   const path = entryToPath({ kind, name, isAwaited });
   if (isAwaited === true) {
-    return `Apply the resources again, or start their programs. To go on without ${sinkId(sink)}, run scalebus registry delete ${path}.`;
+    return `Apply the resources again, or start their programs. To continue without ${sinkId(sink)}, run scalebus registry delete ${path}.`;
   }
   return kind === 'stream'
-    ? `Start its node. If that is gone for good, scalebus lose NAME lets another replica go on. Only if no replica is left, remove the stream, or delete its keys at ${path} with scalebus registry delete.`
+    ? `Start its node. If that is gone for good, scalebus lose NAME lets another replica take over. Only if no replica is left, remove the stream, or delete its keys at ${path} with scalebus registry delete.`
     : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
 }

@@ -47,7 +47,7 @@ export class Keeping {
     this.reached += sent.local + sent.nodes + sent.groups;
     this.#missing = missing.length + sent.dropped;
     if (isHandled && (sent.dropped > 0 || missing.some(({ why }) => why !== 'handler-failed'))) {
-      this.#fail('retry', new ClusterError('unavailable', 'a subscriber is away, or its queue is full'));
+      this.#fail('retry', new ClusterError('unavailable', 'a subscriber is unreachable, or its queue is full'));
     } else if (isHandled && missing[0] !== undefined) {
       const code = missing.every((one) => one.isFinal) ? 'invalid-value' : 'handler-failed';
       this.#fail('refused', new ClusterError(code, `a handler on node ${missing[0].node} has failed`));

@@ -117,7 +117,7 @@ export class ListLease {
       message:
         'This node acknowledges none, because it cannot ask the registry which streams, bridges and rules take them.',
       remedy:
-        'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node goes on by itself.',
+        'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node then resumes automatically.',
     });
     this.#state = { kind: 'outage', clearConcern };
     this.outages.tell();

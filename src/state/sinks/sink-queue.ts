@@ -82,7 +82,7 @@ export interface SinkQueueDeps {
 
 /** The remedy for a sink that refuses at a limit. The usual advice to check its disks and nodes would mislead, because it does answer. */
 function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
-  const end = 'Reports then go on by themselves.';
+  const end = 'Reports then resume automatically.';
   if (readField(error?.details, 'isBackpressure') === true) {
     return `Its outputs wait for a stream, bridge or rule that takes no more. Repair that one. ${end}`;
   }

@@ -277,7 +277,7 @@ export const operations = [
       flags: fields({ from: flag('--from <START>', starts, having(start, { required: true })) }),
       send: (input) => input,
       show: ({ terminal }, _done, { consumer, from }) =>
-        terminal.note(`consumer ${consumer} goes on from ${toJson(from)}`),
+        terminal.note(`consumer ${consumer} continues from ${toJson(from)}`),
     },
   }),
 ];

@@ -92,7 +92,7 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
       }
     >
       <div class="stack">
-        {trouble !== undefined && <p class="notice bad">It cannot write, and its queue goes on filling: {trouble}</p>}
+        {trouble !== undefined && <p class="notice bad">It cannot write, and its queue keeps filling: {trouble}</p>}
         <Figures
           of={[
             ['Delivered', counters.delivered, `${numberToText(counters.repeated)} sent again`],

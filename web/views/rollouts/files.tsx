@@ -132,7 +132,7 @@ function Upload({ files, rollouts, onClose }: UploadProps): VNode {
   return (
     <Dialog
       label="Upload"
-      question="The cluster checks the SHA-256 before it keeps the file. If an upload fails, upload the file again: it goes on where it stopped."
+      question="The cluster checks the SHA-256 before it keeps the file. If an upload fails, upload the file again: it resumes where it stopped."
       run={({ sha256 = '' }) => send(sha256.trim())}
       onClose={onClose}
     >

@@ -72,7 +72,7 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
       {maySteer && state === 'running' && (
         <Action
           label="Pause"
-          question={`No more orders of ${name} leave. Devices that have one go on.`}
+          question={`No more orders of ${name} are sent. Devices that have one continue.`}
           run={() => post('rollouts/pause', { name })}
         />
       )}
@@ -96,7 +96,7 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
         <Action
           label="Cancel the rollout"
           isDangerous
-          question={`This ends ${name} for good. Devices that have an order go on.`}
+          question={`This ends ${name} for good. Devices that have an order continue.`}
           run={() => post('rollouts/cancel', { name })}
         />
       )}

@@ -35,7 +35,7 @@ export function DelayForm({ of }: ActionProps): VNode {
 
 /** `where` among steps. */
 export function FilterForm({ of }: ActionProps): VNode {
-  return <ConditionField label="Go on only if" of={of} phase="action" />;
+  return <ConditionField label="Continue only if" of={of} phase="action" />;
 }
 
 /** `command`, with the commands and inputs of the model. */

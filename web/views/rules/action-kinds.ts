@@ -105,7 +105,7 @@ export const actionKinds: readonly ActionKind[] = [
   { name: 'delay', title: 'Wait', Form: DelayForm, create: () => '5s' },
   {
     name: 'where',
-    title: 'Go on only if',
+    title: 'Continue only if',
     Form: FilterForm,
     create: ({ offers }) => firstCondition(offers.action, true),
     describe: (of, { offers }) => conditionToWords(of.text, offers.action),

@@ -92,7 +92,7 @@ export const stageKinds: readonly StageKind[] = [
 function WhereForm(): VNode {
   const { rule } = useComposing();
   const part = { text: ownCondition(rule), set: (text: string | undefined) => setOwnCondition(rule, text) };
-  return <ConditionField label="Go on only if" of={rule.field('where')} part={part} phase="event" />;
+  return <ConditionField label="Continue only if" of={rule.field('where')} part={part} phase="event" />;
 }
 
 function describeWindow(window: Spot): string {

@@ -93,7 +93,7 @@ export function WindowForm(): VNode {
       <Entries label="It computes" noun="result" of={rule.field('aggregate')} added={firstAggregate(offers.event)}>
         {(entry) => <AggregateInputs of={entry} />}
       </Entries>
-      <ConditionField label="Go on only if" of={rule.field('having')} phase="window" usual="Every window goes on." />
+      <ConditionField label="Continue only if" of={rule.field('having')} phase="window" usual="Every window passes." />
     </>
   );
 }

@@ -224,7 +224,7 @@ function StepOptions({ of }: { of: Spot }): VNode {
           <ChoiceField
             label="After a failure"
             of={of.field('optional')}
-            choices={Object.entries({ false: 'End the list', true: 'Go on' })}
+            choices={Object.entries({ false: 'End the list', true: 'Continue' })}
           />
           <TextField label="Name of its result" of={of.field('name')} isCode />
           <ExpressionField label="For each item of" of={of.field('forEach')} phase="action" />

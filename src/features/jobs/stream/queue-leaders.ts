@@ -177,7 +177,7 @@ export class QueueLeaders {
       if (isMoved) await keys.put(new JobPaths(job).moved, renewedMark);
       await streams.join(stream, toSettings(copies));
       if (isMoved) {
-        logger.warn('the stream of a job was removed or lost, so the job goes on without its runs', { job, stream });
+        logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });
       }
     }
     // In a cluster that has shrunk to one voter, the registry goes on, but a strict stream would wait for a follower.

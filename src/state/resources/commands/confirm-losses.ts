@@ -25,7 +25,7 @@ export async function confirmLosses<Input>(
   for (const line of losing.flatMap((change) => changeToLines(change))) terminal.note(line);
   if (losing.length === 0) return toInput(options);
   const goesOn = options.purge !== true;
-  const question = `Delete this data? Without an answer in ${answerMs / 1000} s, the command ${goesOn ? 'goes on' : 'ends'}.`;
+  const question = `Delete this data? Without an answer in ${answerMs / 1000} s, the command ${goesOn ? 'continues' : 'ends'}.`;
   const answer = await terminal.confirm(question, answerMs);
   if (answer === undefined) terminal.note('nobody has answered');
   if (answer ?? goesOn) return toInput(options);
