@@ -63,7 +63,7 @@ export const others: readonly Other[] = [
   },
   {
     name: 'history',
-    summary: 'a month of 2,000 devices beside InfluxDB and PostgreSQL: disk, writing and queries; see --devices',
+    summary: 'a month of readings beside InfluxDB and PostgreSQL: disk, writing and queries; see --devices',
     smoke: true,
     ownArguments: false,
     run: (options) => runHistoryBench(options).then(() => 0),

@@ -48,7 +48,7 @@ export const suites: readonly Suite[] = [
     ...suite('plant', [75, 7], (options) =>
       runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
     ),
-    note: `An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. ${tradeText}`,
+    note: `An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. [The method](METHOD.md#writing-the-page) names any run that was repeated. ${tradeText}`,
   },
   suite('copies', [2.5, 2.5]),
   suite('rpc', [18, 2.5]),
@@ -67,7 +67,10 @@ export const suites: readonly Suite[] = [
     ...suite('bridge', [3]),
     note: 'Where a column `mosquitto kept the order` shows 0, its rate is only from the rounds in which it did.',
   },
-  suite('history', [26], runHistoryBench),
+  {
+    ...suite('history', [26], runHistoryBench),
+    note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short.',
+  },
   suite('failure', [3]),
   suite('startup', [1]),
   suite('local', [4]),

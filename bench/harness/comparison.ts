@@ -63,7 +63,7 @@ const costs: readonly Row[] = [
   {
     ...reports,
     text: 'the same with three replicas',
-    names: { 'scalebus-three-nodes': '', stack: 'as above, without replicas' },
+    names: { 'scalebus-three-nodes': '', stack: 'as above, without replicas', mosquitto: 'mosquitto alone' },
   },
 ];
 
@@ -136,8 +136,8 @@ function listResults(row: Row, lines: readonly Line[], figure: string): Bar[] {
     if (line?.kind !== 'figure') return { label, value: 0, text: line?.kind === 'failed' ? 'failed' : 'not measured' };
     const value = findFigure(line, figure) ?? 0;
     const unit = { 'CPU us': ' µs', cores: ` cores and ${amount(findFigure(line, 'MiB'))} MiB` }[figure] ?? '';
-    // The search for the highest rate has steps of a quarter.
-    const digits = figure === 'reports/s' ? toDigits(value) : amount(value);
+    // The search for the highest rate has steps of a quarter, and rounding up would name a rate that was not held.
+    const digits = figure === 'reports/s' ? toDigits(value, 'floor') : amount(value);
     return { label, value, text: digits + unit + waitText(line, figure) };
   });
 }

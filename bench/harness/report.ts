@@ -169,7 +169,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Do not assume that a goal which is not measured would be met. The sections below have further goals.';
+    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Most of the goals that are not measured here were missed when they were last measured. The sections below have further goals. There, a ratio is the median over paired rounds where the run has them, and a system stands for its fastest variant, such as `nats-go` for `nats`.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 

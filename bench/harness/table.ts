@@ -141,8 +141,8 @@ export function amount(value: number | undefined): string {
 }
 
 /** Rounds to two digits, because one run supports no more. */
-export function toDigits(value: number): string {
-  return value.toLocaleString('en', { maximumSignificantDigits: 2 });
+export function toDigits(value: number, roundingMode: 'halfExpand' | 'floor' = 'halfExpand'): string {
+  return value.toLocaleString('en', { maximumSignificantDigits: 2, roundingMode });
 }
 
 function trim(value: number): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { entries } from '../../bench/contenders.js';
-import { goals, highestCase, idleCase, ordinaryCase, soakCase, toPlantCase } from '../../bench/goals.js';
+import { goals, highestCase, idleCase, ordinaryCase, toPlantCase } from '../../bench/goals.js';
 import { comparisonText, ordinaryText } from '../../bench/harness/comparison.js';
 import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
@@ -59,9 +59,9 @@ describe('the page of the bench', () => {
     ]);
   });
 
-  it('rounds the highest rate to two digits', () => {
+  it('rounds the highest rate down to two digits', () => {
     const line = plantLine(highestCase, 'scalebus-one-node', { 'reports/s': 7276 });
-    assert.match(comparisonText([line]), /about 7,300 \(one node\), not measured \(three nodes/);
+    assert.match(comparisonText([line]), /about 7,200 \(one node\), not measured \(three nodes/);
   });
 
   it('shows the p99 beside the CPU time of a report', () => {
@@ -151,7 +151,7 @@ describe('the lines of the page', () => {
 
   it('take such a case also if the page does not have it yet', () => {
     const runs = [
-      ...[highestCase, idleCase, soakCase].map((name) => plantLine(name, 'scalebus-three-nodes', { MiB: 1 })),
+      ...[highestCase, idleCase].map((name) => plantLine(name, 'scalebus-three-nodes', { MiB: 1 })),
       { ...plantLine('200 devices: writing', 'scalebus', { 'bytes for a reading': 3 }), bench: 'history' },
     ];
     assert.deepEqual(nextPage([], runs), { lines: runs, refused: [] });
