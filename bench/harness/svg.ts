@@ -22,8 +22,8 @@ export interface Plot {
   readonly caption?: readonly string[];
 }
 
-const width = 860;
-const labelWidth = 180;
+const width = 880;
+const labelWidth = 200;
 const valueWidth = 90;
 const barHeight = 16;
 const gap = 4;

@@ -160,5 +160,5 @@ function bar(label: string, value: number) {
 }
 
 function widths(svg: string): number[] {
-  return [...svg.matchAll(/<rect x="180"[^>]* width="([\d.]+)"/g)].map((match) => Number(match[1]));
+  return [...svg.matchAll(/<rect x="200"[^>]* width="([\d.]+)"/g)].map((match) => Number(match[1]));
 }
