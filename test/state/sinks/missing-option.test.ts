@@ -7,6 +7,7 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { readinessOf } from '../../../src/host/readiness.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { createGateway } from '../../../src/features/devices/api/gateway.js';
+import { settleLoading } from '../../settle-loading.js';
 
 const names = ['a', 'b', 'c'];
 const alone: NodeOptions = { copies: 1, registry: true };
@@ -34,7 +35,7 @@ describe('a cluster that grows', () => {
     await cluster.settle(cluster.stop('a'));
     await restart('b');
     const broker = createMqttBroker(cluster.node('b'), { listen: '127.0.0.1:0' });
-    await assert.rejects(cluster.settle(broker.start()), /takes no clients, .* same value of copies/);
+    await assert.rejects(settleLoading(cluster.simulator, broker.start()), /takes no clients, .* same value of copies/);
     await restart('b', { copies: 3 });
     assert.doesNotThrow(() => checkMayAcknowledge(cluster.node('b')));
   });
@@ -60,7 +61,7 @@ describe('a cluster that grows', () => {
       start: async () => void (isOpen = true),
       stop: async () => void (isOpen = false),
     };
-    await cluster.settle(createGateway(cluster.node('b'), { component }).start());
+    await settleLoading(cluster.simulator, createGateway(cluster.node('b'), { component }).start());
     assert.ok(isOpen);
     await restart('a', alone);
     await cluster.until(() => !isOpen);
