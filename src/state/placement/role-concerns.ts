@@ -191,8 +191,8 @@ export class RoleConcerns {
 
 function describeStarting(nodes: readonly string[]): string {
   return (
-    `Start ${nodes.join(', ')} with their data directories. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
-    'This discards the changes that only these nodes had.'
+    `Start ${nodes.join(', ')} with these names and their data directories. If you have renamed them, restart them with the old names. ` +
+    'Only if the directories are lost for good, run `scalebus lose NAME` for each node. This discards the changes that only these nodes had.'
   );
 }
 

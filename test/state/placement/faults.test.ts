@@ -310,3 +310,16 @@ describe('strict keys after a new registry', () => {
     });
   }
 });
+
+describe('strict keys whose nodes were all renamed at once', () => {
+  it('ask for the old names, and continue with them', async () => {
+    await begin(true);
+    kill(...names);
+    for (const name of names) await nodes.start(name, { ...options, name: `new-${name}` });
+    await nodes.cluster.pass(15_000);
+    assert.match(concerns('stopped').join(), /Start [abc, ]+ with these names/);
+    kill(...names);
+    await start(...names);
+    assert.equal(await nodes.call('a', 'k', '', patient), 'one');
+  });
+});
