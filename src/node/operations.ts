@@ -41,13 +41,13 @@ export const nodeWires = {
 };
 
 const view = { right: ['view', 'cluster'] } as const;
-const atNode = fields({ node: optional('the node that is asked; this one unless given') });
+const atNode = fields({ node: optional('the node that is asked; this one by default') });
 const topic = required('a topic without wildcards');
-const aboutTopic = fields({ topic, node: optional('the node that would publish it; this one unless given') });
+const aboutTopic = fields({ topic, node: optional('the node that would publish it; this one by default') });
 const event = { topic, value: optional('any value', data()) };
 const request = fields({
   ...event,
-  timeoutMs: optional('time until it fails; 10s unless given', duration({ least: 0 })),
+  timeoutMs: optional('time until it fails; 10s by default', duration({ least: 0 })),
 });
 const countMax = flag('--count <N>', 'stop after N events', aboveZero);
 const share = number({ least: Number.MIN_VALUE, most: 1, usual: 1, expected: 'a number above 0, up to 1' });

@@ -126,7 +126,7 @@ describe('the reference installation, under load', function production() {
   it('restores a backup with all that was acknowledged before it, and nothing of the time after it', async () => {
     const saved = installation.acknowledged;
     await machines.type(guideBlock('backup'));
-    await assert.rejects(machines.type(guideBlock('backup')), /exists; name a new folder/);
+    await assert.rejects(machines.type(guideBlock('backup')), /exists; name a new directory/);
     // A report that was on its way during the backup may be in it.
     await installation.untilDevicesProceed();
     const maybeSaved = installation.acknowledged;

@@ -64,7 +64,7 @@ export function readValue(text: string): unknown {
   try {
     return text.trim() === '' ? undefined : JSON.parse(text);
   } catch (cause) {
-    throw new Error('The value is not JSON. Write a text in quotes, or an object such as {"on": true}.', { cause });
+    throw new Error('The value is not JSON. Write a string in quotes, or an object such as {"on": true}.', { cause });
   }
 }
 

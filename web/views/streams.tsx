@@ -56,7 +56,7 @@ export function Streams({ session }: ViewProps): VNode {
               session.mayFollow &&
               named.map((one) => <Records key={name} info={one} all={all} />)}
             {name !== '' && !session.mayFollow && (
-              <p class="muted">The records are shown to an account with the right follow.</p>
+              <p class="muted">To see the records, an account needs the follow permission.</p>
             )}
           </>
         );

@@ -119,5 +119,5 @@ function idOf(tokenOrId: string): string {
 
 function tokenToLine({ id, user, label, expiresMs, rights }: TokenInfo): string {
   const own = rights && Object.entries(rights).map(([right, names]) => `${right} ${String(names)}`);
-  return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${own?.join('; ') ?? 'all rights of the user'}`;
+  return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${own?.join('; ') ?? 'all permissions of the user'}`;
 }

@@ -231,7 +231,7 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'list the retained messages',
-    input: fields({ filter: optional('an MQTT filter; # unless given'), ...page }),
+    input: fields({ filter: optional('an MQTT filter; # by default'), ...page }),
     wire: retained,
     tenants: retainedOfTenant,
     relay: (query, { items, caller }) => hidePayloads(items(query), caller),

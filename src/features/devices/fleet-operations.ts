@@ -80,7 +80,7 @@ export function createFleetOperations({ list, read }: TableWires) {
         search: optional('a part of the name or of the display name'),
         property: optional(`properties that come first among the ${valuesMax} values of a device`, names),
         after: page.after,
-        limit: optional(`most rows, up to ${rowsMax}; ${usualRows} unless given`, whole),
+        limit: optional(`maximum number of rows, up to ${rowsMax}; ${usualRows} by default`, whole),
       }),
       tenants: 'by-view',
       http: 'GET /api/devices/table',

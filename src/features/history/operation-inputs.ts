@@ -151,7 +151,7 @@ export function toMove<Input extends { readonly meter?: readonly string[] }>({
 /** The inputs of a page. */
 export const pageInputs = {
   after: optional('next of the page before'),
-  limit: optional('most items, up to 10000; 1000 unless given', aboveZero),
+  limit: optional('maximum number of items, up to 10000; 1000 by default', aboveZero),
 };
 
 interface Repeated {

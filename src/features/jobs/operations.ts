@@ -39,7 +39,7 @@ const time = {
 };
 const priority = flag(
   '--priority <N>',
-  'runs with a higher one begin first; 0 unless given',
+  'runs with a higher one begin first; 0 by default',
   count({ least: -priorityMax, most: priorityMax }),
 );
 const newRun = { id: run.id, input: optional('the input of the run', data()), ...time, priority };
@@ -73,7 +73,7 @@ export const operations = [
     summary: 'list the jobs, or the runs of one job',
     flags: fields({
       state,
-      limit: flag('--limit <N>', 'most runs; 100 unless given', aboveZero),
+      limit: flag('--limit <N>', 'maximum number of runs; 100 by default', aboveZero),
       after: flag('--after <CURSOR>', 'continue where an earlier list ended'),
     }),
     run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {

@@ -72,7 +72,7 @@ export async function writeHashed(place: string, pieces: Pieces): Promise<{ sum:
 /** Makes a folder that gets its name only when `fill` has succeeded. Rejects with `invalid-options` if it exists. */
 export async function writeNewFolder<Result>(path: string, fill: (draft: string) => Promise<Result>): Promise<Result> {
   const target = resolve(path);
-  if (existsSync(target)) throw new ClusterError('invalid-options', `${path} exists; name a new folder`);
+  if (existsSync(target)) throw new ClusterError('invalid-options', `${path} exists; name a new directory`);
   await mkdir(dirname(target), { recursive: true });
   // Only its owner can read such a folder. It holds the keys of accounts and devices.
   const draft = await mkdtemp(`${target}.incomplete-`);

@@ -27,7 +27,7 @@ const manage = { right: ['manage', 'cluster'] } as const;
 export const operations = [
   defineOperation({
     summary: 'check the machine, the clock and the replicas of a running node, and suggest fixes',
-    input: fields({ node: optional('this one unless given') }),
+    input: fields({ node: optional('this one by default') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
     answer: ({ node }, request) => request.ask(wires.examine, undefined, at(request, node ?? request.node.name, 0)),
@@ -123,7 +123,7 @@ export const operations = [
     summary: 'measure events or calls between two nodes; it takes a whole core of both',
     input: fields({
       kind: required('events or calls', unchecked<LoadRequest['kind']>(anyText)),
-      node: optional('the node that sends; this one unless given'),
+      node: optional('the node that sends; this one by default'),
       to: required('the node that receives'),
       durationMs: optional('up to 1m', duration({ least: 0, usual: '3s' })),
       bytes: optional('size of a message', size({ least: 0, usual: 100 })),

@@ -15,7 +15,7 @@ const rowsMax = 500;
 const rowBytesMax = 512 * 1024;
 
 /** The input `limit` of every list. */
-export const limit = optional(`most rows, up to ${rowsMax}; 100 unless given`, whole);
+export const limit = optional(`maximum number of rows, up to ${rowsMax}; 100 by default`, whole);
 
 /** The inputs of a list that comes in pages. */
 export const page = { after: optional('next of the page before, or else the name of its last row'), limit };

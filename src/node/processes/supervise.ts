@@ -109,7 +109,7 @@ function checkOptions({ data, nodes, storage }: NodeOptions, count: number, logg
   if (existsSync(join(data, 'scalebus.json'))) {
     throw new ClusterError(
       'invalid-options',
-      `${data} is the folder of a single node: move its content to ${join(data, '1')}`,
+      `${data} is the data directory of a single node: move its contents to ${join(data, '1')}`,
     );
   }
   const folder = join(data, String(count + 1));

@@ -11,7 +11,7 @@ export const levelDuration = duration({ usual: '15m', least: '1s', most: '24h' }
 export const wantedLevel = choice([...logLevels, 'default']);
 
 /** Asks for the levels of running nodes. */
-export const levelQueryFields = fields({ node: optional('all unless given') });
+export const levelQueryFields = fields({ node: optional('all by default') });
 
 /** Changes the levels of running nodes. */
 export const levelChangeFields = fields({

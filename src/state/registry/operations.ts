@@ -14,7 +14,7 @@ import type { NodeRegistry } from './node-registry.js';
 const registry: FeatureRef<unknown, NodeRegistry> = { name: 'registry' };
 const view = { right: ['view', 'registry'] } as const;
 const change = { right: ['manage', 'registry'], audit: ['path'] } as const;
-const below = optional('/ unless given');
+const below = optional('/ by default');
 const key = {
   path: required('the key'),
   ifRevision: optional('the revision that the key must have; 0 if it must not exist', whole),

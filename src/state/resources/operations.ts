@@ -173,7 +173,7 @@ export const operations = [
   defineOperation({
     ...change,
     summary: 'restore the resources of a revision',
-    input: fields({ filter, revision: optional('the one before the last change unless given', whole), ...commitFlags }),
+    input: fields({ filter, revision: optional('the one before the last change by default', whole), ...commitFlags }),
     wire: rollback,
     http: 'POST /api/resources/rollback',
     audit: ['filter'],

@@ -104,7 +104,7 @@ export const operations = [
     input: fields({
       stream,
       from: optional(
-        `${starts}; the oldest unless given`,
+        `${starts}; the oldest by default`,
         either([converted(whole, (sequence) => ({ sequence })), start]),
       ),
       partition: optional('only this partition, from 0', whole),

@@ -25,7 +25,7 @@ describe('the commands for operators', () => {
     await (await real.connect(url)).publishAsync('kept', 'yes', { qos: 1, retain: true });
     const backup = real.file('backup');
     assert.match(await scalebus(['backup', backup, '--node', node.address]), /^copied a: \d{7} bytes\nexit 0$/);
-    assert.match(await scalebus(['backup', backup, '--node', node.address]), /exists; name a new folder.*\nexit 2$/);
+    assert.match(await scalebus(['backup', backup, '--node', node.address]), /exists; name a new directory.*\nexit 2$/);
     await node.registry.put('/color', 'blue');
     await node.stop();
     for (const line of readFileSync(join(backup, 'SHA256SUMS'), 'utf8').trim().split('\n')) {

@@ -186,7 +186,7 @@ describe('the forms of the console in Chromium', function inChromium() {
     await tab.open('tokens');
     await tab.button('New token').click();
     await input('Label').fill('grafana');
-    await page.getByLabel('only some of my rights').check();
+    await page.getByLabel('only some of my permissions').check();
     await input('devices', group('View')).check();
     await page.getByLabel('Your password').fill(password);
     await tab.look('token');

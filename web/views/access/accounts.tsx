@@ -47,11 +47,11 @@ export function Accounts({ session }: ViewProps): VNode {
       <KindTable
         kind="role"
         title="Roles"
-        note="A change of a role counts at once for all its accounts."
-        empty="There is no role yet. A role holds rights that several accounts share."
+        note="A change to a role applies immediately to all its accounts."
+        empty="There is no role yet. A role holds permissions that several accounts share."
         mayChange={mayChange}
         question={({ name }) => `This deletes the role ${name}. No account may have it.`}
-        columns={[['Rights', ({ value }) => rightsToText(value), 'wide']]}
+        columns={[['Permissions', ({ value }) => rightsToText(value), 'wide']]}
       />
     </>
   );

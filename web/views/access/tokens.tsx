@@ -35,7 +35,7 @@ export function Tokens({ session }: ViewProps): VNode {
       {made !== undefined && <NewToken token={made.token} onDone={() => setMade(undefined)} />}
       <Card
         title="Tokens"
-        note="A token never has more rights than its account, and ends with its password."
+        note="A token never has more permissions than its account, and is revoked when the password changes."
         tools={add}
       >
         <Show of={loaded}>{(all) => (all.length === 0 ? <NextStep text={empty} /> : <TokenTable all={all} />)}</Show>
@@ -69,7 +69,7 @@ function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
           ['Label', ({ label }) => label],
           ['Account', ({ user }) => user],
           ['Id', ({ id }) => <Code of={id} />],
-          ['Rights', ({ rights }) => (rights ? rightsToText(rights) || 'none' : 'those of its account'), 'wide'],
+          ['Permissions', ({ rights }) => (rights ? rightsToText(rights) || 'none' : 'those of its account'), 'wide'],
           ['Made', ({ createdMs }) => timeToText(createdMs)],
           ['Expires', ({ expiresMs }) => timeToText(expiresMs)],
           ['Actions', toRevoke, 'right'],
@@ -108,7 +108,7 @@ function TokenDialog(props: { onMade: (made: { id: string; token: string }) => v
       <div class="form-choices">
         <label>
           <input type="checkbox" checked={isLimited} onChange={() => setLimited(!isLimited)} />
-          Give it only some of my rights
+          Give it only some of my permissions
         </label>
       </div>
       {isLimited && schema !== undefined && (

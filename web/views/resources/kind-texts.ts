@@ -42,7 +42,7 @@ const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
   ['mqtt-gateway', { title: 'MQTT gateway', about: 'A small MQTT listener, only for devices.' }],
   ['listener', { title: 'Listener', about: 'Devices by TCP, UDP, HTTP, CoAP, Modbus or a serial line.' }],
   ['account', { title: 'Account', about: 'A login for a person, a program or an edge.' }],
-  ['role', { title: 'Role', about: 'Rights that several accounts share.' }],
+  ['role', { title: 'Role', about: 'Permissions that several accounts share.' }],
   ['tenant', { title: 'Tenant', about: 'A customer with devices, rules and accounts of its own.' }],
   ['config', { title: 'Config', about: 'Settings that your own programs watch.' }],
 ]);

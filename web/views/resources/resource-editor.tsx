@@ -79,7 +79,7 @@ async function warnOfOwnRight({ user }: SessionInfo, changes: readonly ResourceD
   const pages = await Promise.all([own, 'role'].map((filter) => get(address('resources', { filter, limit: 1000 }))));
   const stored = new Map(pages.flatMap(({ rows }) => rows.map(({ id, text }) => [id, text] as const)));
   return losesOwnRight(account, stored, changes)
-    ? 'This takes the right to manage resources from your own account. You cannot undo it yourself.'
+    ? 'This removes the permission to manage resources from your own account. You cannot undo it yourself.'
     : '';
 }
 

@@ -44,7 +44,8 @@ export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTena
     if (name === 'product') return [[name, { ...field, offers: listNames(ids, 'product', value) }]];
     if (name !== 'roles') return [[name, field]];
     const roles = listNames(ids, 'role', value);
-    const description = roles.length === 0 ? 'There is no role yet.' : 'It gets the rights of each of these roles.';
+    const description =
+      roles.length === 0 ? 'There is no role yet.' : 'It gets the permissions of each of these roles.';
     return [[name, { ...field, description, items: { enum: roles } }]];
   });
   return { ...schema, properties: Object.fromEntries(properties) };

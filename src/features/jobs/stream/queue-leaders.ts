@@ -117,7 +117,7 @@ export class QueueLeaders {
           cause: error,
         });
       }
-      const remedy = `mend what the message names, or remove stream ${jobToStream(job)} to give up all runs`;
+      const remedy = `fix the cause that the message names, or remove stream ${jobToStream(job)} to give up all runs`;
       const concern = { kind: 'stopped', subject: `job ${job}`, message: errorText(error), remedy } as const;
       this.#clearConcerns.set(job, concernsOf(this.#host).raise(concern));
       throw error;

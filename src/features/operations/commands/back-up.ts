@@ -58,7 +58,7 @@ async function findMissingMajority(
   const unseen = voters.filter((voter) => !voting.some(({ address }) => address === voter));
   const lack = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
   if (2 * missing >= voters.length) return lack;
-  terminal.note(`the backup lacks ${lack}; in a restore, a missing node starts with an empty folder`);
+  terminal.note(`the backup lacks ${lack}; in a restore, a missing node starts with an empty data directory`);
   return undefined;
 }
 

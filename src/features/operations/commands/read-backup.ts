@@ -50,7 +50,7 @@ async function readSums(root: string): Promise<ReadonlyMap<string, string>> {
   if (!existsSync(join(root, sumsFile))) {
     throw new ClusterError(
       'invalid-options',
-      `${root} has no ${sumsFile}: name a folder that scalebus backup has written`,
+      `${root} has no ${sumsFile}: name a directory that scalebus backup has written`,
     );
   }
   const lines = (await readFile(join(root, sumsFile), 'utf8')).split(/\r?\n/).filter((line) => line !== '');

@@ -46,7 +46,7 @@ export async function restoreBackup(work: Work, request: RestoreRequest): Promis
   const { folder, voter = [], single } = request;
   if (single && voter.length > 0) throw new ClusterError('invalid-options', 'give only one of --single and --voter');
   if (folder === undefined && (single || voter.length > 0)) {
-    throw new ClusterError('invalid-options', 'name a new folder for the result, after that of the backup');
+    throw new ClusterError('invalid-options', 'name a new directory for the result, after that of the backup');
   }
   const backup = await readBackup(request.backup, work.terminal.signal);
   if (folder === undefined) return checkBackup(work, backup);
@@ -193,7 +193,7 @@ function votersToLines(voters: readonly NamedVoter[], nodes: readonly string[]):
   return voters.map(({ node = '', address }) =>
     nodes.includes(node)
       ? `voter ${address} is ${node}`
-      : `voter ${address} is not in the backup, and starts with an empty folder`,
+      : `voter ${address} is not in the backup, and starts with an empty data directory`,
   );
 }
 

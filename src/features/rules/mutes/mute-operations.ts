@@ -31,7 +31,7 @@ export const muteOperations = [
     summary: 'mute alarms for a maintenance window',
     input: fields({
       ...target,
-      fromMs: optional('when it begins, in milliseconds since 1970; now unless given', whole),
+      fromMs: optional('when it begins, in milliseconds since 1970; now by default', whole),
       untilMs: optional('when it ends, in place of for', whole),
       forMs: optional('how long, such as 2h', duration()),
       note,
@@ -96,7 +96,7 @@ export const muteOperations = [
 function muteInScope(given: MuteRequest, { ask, caller }: OperationRequest): Promise<MuteChange> {
   const request = withoutUndefined({ ...given, tenant: undefined, by: caller.name });
   if (isInScope(caller.principal.scope.devices, request)) return ask(muteWire, request);
-  const why = `${caller.name} may mute only its own devices: name a device, a product or a label of its right devices`;
+  const why = `${caller.name} may mute only its own devices: name a device, a product or a label from its devices permission`;
   throw new ClusterError('unauthorized', why, { ran: false });
 }
 

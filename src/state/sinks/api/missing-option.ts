@@ -10,7 +10,7 @@ import { perNode } from '../../../host/host-of.js';
 import { addReadinessCheck } from '../../../host/readiness.js';
 
 const cause = 'has joined a cluster that has the option copies, and can acknowledge reports that nothing stores';
-const remedy = 'give it a data folder and the same value of copies as the other nodes';
+const remedy = 'give it a data directory and the same value of copies as the other nodes';
 const refusalText = `this node takes no clients, because it ${cause}: ${remedy}, or copies: 1 if it is alone again`;
 
 const refusalOf = perNode('refusal of clients', (host) => ({
