@@ -44,7 +44,7 @@ describe('the name in a data folder', () => {
   it('is replaced by a given one, with a warning', async () => {
     assert.deepEqual([await run({ name: 'a' }), await run({ name: 'b' }), await run()], ['a', 'b', 'b']);
     assert.equal(warnings.length, 1);
-    assert.match(warnings[0] ?? '', /another name: strict data/);
+    assert.match(warnings[0] ?? '', /another name: .*scalebus status/);
   });
 
   it('is added to a folder of an older release', async () => {

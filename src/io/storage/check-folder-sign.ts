@@ -53,7 +53,7 @@ async function renew(
   const { logger, nodeName: node = sign.node } = opener;
   if (sign.node !== undefined && node !== sign.node) {
     const text =
-      'this data directory belonged to a node of another name: strict data whose nodes are all renamed does not answer until one has its old name again';
+      'this data directory was last used under another name: strict data identifies replicas by name, so check whether scalebus status asks for the old names';
     logger.warn(text, { oldName: sign.node });
   }
   const text = signToText({ ...sign, node });
