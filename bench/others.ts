@@ -78,7 +78,7 @@ export const others: readonly Other[] = [
   },
   {
     name: 'console',
-    summary: 'answers of the console on a node with 100,000 devices and 10,000 topics',
+    summary: 'response times of the console on a node with 100,000 devices and 10,000 topics',
     smoke: true,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/console/main.ts', args),
@@ -94,7 +94,7 @@ export const others: readonly Other[] = [
   {
     name: 'stalls',
     summary:
-      'the longest turn of the event loop while one stranger or account sends the largest things that a node takes',
+      'the longest turn of the event loop while an unauthenticated client or an account sends the largest input that a node accepts',
     smoke: true,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/stalls/main.ts', args),

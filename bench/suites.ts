@@ -69,7 +69,7 @@ export const suites: readonly Suite[] = [
   },
   {
     ...suite('history', [26], runHistoryBench),
-    note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short. The goal for acknowledgements beside that query was missed when it was last measured at full size.',
+    note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short. The goal for acknowledgements during that query was missed when it was last measured at full size.',
   },
   suite('failure', [3]),
   suite('startup', [1]),

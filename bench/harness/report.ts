@@ -62,7 +62,7 @@ function overviewText({ lines, benches }: ReportInput): string {
   const parts = [
     '# Benchmarks',
     writtenMark,
-    '`npm run bench` measures the cases on this page in about 22 minutes. [The method](METHOD.md) says how, and [the results](RESULTS.md) have every contender, the noise, and the goals that are met or missed.',
+    '`npm run bench` measures the headline figures in about 22 minutes. [The method](METHOD.md) says how, and [the results](RESULTS.md) have every contender, the noise, and the goals that are met or missed.',
     commitText(lines, benches),
     '## At a glance',
     `![The rates of calls, events and replicated writes](${chartPath})`,
@@ -169,7 +169,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Most of the goals that are not measured here were missed when they were last measured. The sections below have further goals. There, a ratio is the median over paired rounds where the run has them, and a system stands for its fastest variant, such as `nats-go` for `nats`.';
+    'A value is a figure or a ratio within one run. A ratio between two cases is that of their medians. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Most of the goals that are not measured here were missed when they were last measured. The sections below have further goals. There, a ratio is the median over paired rounds where the run has them, and a system stands for its fastest variant, such as `nats-go` for `nats`. The goals of `bus` are an exception: they compare with plain NATS and Moleculer, not with their batched or binary variants.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 

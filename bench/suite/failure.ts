@@ -24,7 +24,7 @@ const tellMaxMs = 15_000;
 /** The bench `failure`. */
 export const failureBench: Bench = {
   name: 'failure',
-  summary: 'kill -9 and SIGSTOP of one of three under load: losses told and untold, hanging calls, recovery',
+  summary: 'kill -9 and SIGSTOP of one of three under load: reported and silent losses, hanging calls, recovery',
   cases: 2,
   async run(run) {
     const cases = run.options.smoke ? (['SIGKILL'] as const) : (['SIGKILL', 'SIGSTOP'] as const);
