@@ -43,7 +43,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The node does not believe the clock of its machine. Check the time and NTP.
+          summary: The node considers its system clock wrong. Check the time and NTP.
       - alert: ScalebusNodeDown
         expr: up{job=~".*scalebus.*"} == 0
         for: 5m
@@ -71,7 +71,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The node answers late. Check its processor load.
+          summary: The node responds slowly. Check its CPU load.
       - alert: ScalebusEventsLost
         expr: increase(scalebus_bus_gaps_total[5m]) > 0 or increase(scalebus_bus_events_refused_total[5m]) > 0 or increase(scalebus_bus_events_dropped_total[5m]) > 0
         for: 0m
@@ -106,7 +106,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The disk has lost or refused data. Drain the node and replace the disk.
+          summary: The disk has lost data or failed a write. Drain the node and replace the disk.
       - alert: ScalebusDiskSlow
         expr: histogram_quantile(0.99, rate(scalebus_log_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m
@@ -183,7 +183,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A bridge has given up messages. See scalebus bridge info.
+          summary: A bridge has dropped messages. See scalebus bridge info.
       - alert: ScalebusRuleFails
         expr: increase(scalebus_rule_events_total{event=~"failed|actionsFailed"}[5m]) > 0
         for: 10m

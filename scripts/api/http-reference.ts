@@ -5,9 +5,9 @@ import { toRoutes } from '../../src/console/route.js';
 import { loadOperations } from '../../src/node/all-operations.js';
 import { describeRight } from '../../src/host/operations/operation.js';
 
-const heading = '## Addresses\n';
+const heading = '## Endpoints\n';
 
-/** Keeps the start of the page, and writes its tables. Throws if a command has neither an address nor a reason for that. */
+/** Keeps the start of the page, and writes its tables. Throws if a command has neither an endpoint nor a reason for that. */
 export async function createHttpReference(page: string): Promise<string> {
   const routes = toRoutes([...ofConsole, ...(await loadOperations())]).toSorted((left, right) =>
     left.path < right.path ? -1 : 1,
@@ -31,12 +31,12 @@ export async function createHttpReference(page: string): Promise<string> {
   const others = [...commands]
     .filter(([name]) => !withAddress.has(name))
     .map(([name, why]) =>
-      toRow(`\`${name}\``, why ?? assert.fail(`give the command ${name} an address, or noAddress`)),
+      toRow(`\`${name}\``, why ?? assert.fail(`give the command ${name} an endpoint, or noAddress`)),
     );
   return `${page.slice(0, page.indexOf(heading))}${heading}
 <!-- \`npm run operations\` writes the rest of this page from the \`operations.ts\` files. -->
 
-| address | what it does | right | command | over HTTP |
+| endpoint | purpose | permission | command | notes |
 |---|---|---|---|---|
 ${rows.join('')}
 ## Only on the command line

@@ -2,42 +2,42 @@
  * The codes of all errors. Programs switch on the code, people read the message. `mayHaveRun` says whether the work may have been
  * carried out. The reference of errors is made from this list.
  *
- * - `invalid-options`: The program gave a wrong option. Correct the one in the message.
+ * - `invalid-options`: An option is invalid. The message names it.
  * - `address-in-use`: Another program uses the port. Stop it or use another port.
  * - `insecure-address`: The address can be reached from other machines. Set a key, TLS or `insecure: true`.
  * - `name-taken`: Another live node has this name. Use another name.
  * - `join-failed`: No seed answered in time. Check the seeds.
  * - `not-started`: The node is not started. Call `await node.start()` first.
- * - `stopped`: This node has stopped, or the node that served a streaming call stops. Do not use a node after `stop`; begin the streaming call again.
+ * - `stopped`: This node has stopped, or the node serving a streaming call is shutting down. Do not use a node after `stop`; restart the streaming call.
  * - `invalid-topic`: The message says what is wrong with the topic or pattern.
- * - `invalid-value`: The value is not data, or a schema refused it: see `details`. When a schema refused an output, `ran` is true.
- * - `too-large`: Something is above a limit, which the message names. When the answer was too large, `ran` is true.
+ * - `invalid-value`: The value cannot be serialized, or a schema rejected it: see `details`. If a schema rejected an output, `ran` is true.
+ * - `too-large`: Something exceeds a limit, which the message names. If the response was too large, `ran` is true.
  * - `group-conflict`: Subscriptions of one group have different strategies or reliability. Use the same for all.
- * - `no-responders`: No node serves it now. Try later.
+ * - `no-responders`: No node currently serves it. Retry later.
  * - `not-found`: There is no such node, service, method, instance or tag. Correct the name.
  * - `incompatible`: The other side has another contract or wire version. Upgrade one side.
  * - `unavailable`: The peer cannot be reached or refuses work for now. Try another one.
- * - `overloaded`: A queue or a limit is full, or too many calls failed. Try later and less often.
- * - `not-executed`: The work certainly did not begin. It is safe to repeat it, whatever the method.
- * - `link-lost`: The link ended during the work. Repeat only idempotent work.
- * - `deadline-exceeded`: The time was over. Repeat only idempotent work.
- * - `cancelled`: The caller has cancelled the work. Do not repeat it.
+ * - `overloaded`: A queue or a limit is full, or too many calls failed. Retry with backoff.
+ * - `not-executed`: The work never started, so any method is safe to retry.
+ * - `link-lost`: The connection closed during the work. Retry only idempotent work.
+ * - `deadline-exceeded`: The operation timed out. Retry only idempotent work.
+ * - `cancelled`: The caller has cancelled the work. Do not retry it.
  * - `unauthorized`: A key, a certificate or an access rule refused the work. Use other credentials.
  * - `rejected`: The peer refuses this link or stream. See the message.
  * - `protocol`: The peer broke the protocol, and the link is closed. Please report it.
- * - `remote`: The handler on the other side ran and failed. `cause` and `details` have what it said.
+ * - `remote`: The handler on the other side ran and failed. `cause` and `details` describe its error.
  * - `handler-failed`: A handler in this process ran and failed. See `cause`.
  * - `call-depth`: The chain of calls is longer than the limit. There is a loop.
  * - `gap`: Events were lost before this point, and the subscription has asked to fail in that case.
  * - `overflow`: The reader of a subscription or an Observable was too slow. Later items are lost.
  * - `quorum-lost`: Too few of the known members can be reached. Try again when they are back.
- * - `conflict`: Another writer was faster. Read the current state and decide again.
+ * - `conflict`: Another writer was faster. Read the current state and retry.
  * - `compacted`: The registry no longer knows the changes after a revision. Watch again without `afterRevision`.
  * - `in-use`: Another process has the data directory, or the log is open already. Stop the other user.
  * - `disk-full`: The disk, or a limit of the log, is full. Free space or raise the limit.
- * - `disk-failed`: The file system reported a fault. See `cause` and check the disk.
- * - `damaged`: Stored data is damaged, and its owner may not continue without it. Restore it from a copy.
- * - `internal`: This package has a fault. Please report it.
+ * - `disk-failed`: The file system reported an error. See `cause` and check the disk.
+ * - `damaged`: Stored data is damaged, and the node cannot continue without it. Restore it from a backup.
+ * - `internal`: This is a bug in scalebus. Please report it.
  */
 export type ErrorCode =
   | 'invalid-options'

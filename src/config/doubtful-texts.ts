@@ -48,10 +48,10 @@ function findDoubt(text: string, type: Scalar.Type | undefined): string | undefi
     return 'an accent here is a separate character, so the text differs from what most devices send; type it again';
   }
   if (type === Scalar.PLAIN && text.includes(',') && text.split(',').every((part) => wordOrTopic.test(part.trim()))) {
-    return 'this is one text with commas; write a list as [a, b], or put the text in quotes';
+    return 'this is one string with commas; write a list as [a, b], or put the string in quotes';
   }
   // Sentences and expressions have spaces inside, and spaces around them do no harm.
   const isQuoted = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE;
   const isPadded = isQuoted && text !== text.trim() && /^\S+$/.test(text.trim());
-  return isPadded ? 'this text begins or ends with a space; remove it, unless it is meant' : undefined;
+  return isPadded ? 'this string begins or ends with a space; remove it, unless it is meant' : undefined;
 }

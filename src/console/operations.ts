@@ -48,7 +48,7 @@ export const operations = [
       topic: optional('patterns of topics', names),
       search: optional('only events whose JSON contains this text'),
       sample: optional('also the state of all nodes, about once a second', boolean()),
-      limit: optional('most events a second; the others are counted', whole),
+      limit: optional('maximum number of events per second; the others are counted', whole),
     }),
     http: 'GET /api/live',
     tenants: 'by-view',

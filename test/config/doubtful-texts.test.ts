@@ -13,7 +13,7 @@ describe('a doubtful text', () => {
 
   it('is a name or a topic with a space around it, and is not shown', () => {
     const [doubt = ''] = doubtsOf('{ "to": "/hush " }');
-    assert.match(doubt, /^a.yaml:1:9: this text begins or ends with a space/);
+    assert.match(doubt, /^a.yaml:1:9: this string begins or ends with a space/);
     assert.doesNotMatch(doubt, /hush/);
   });
 
@@ -23,7 +23,7 @@ describe('a doubtful text', () => {
 
   it('is a list without its brackets, unless it is in quotes', () => {
     for (const line of ['from: /a/*, /c', 'products: meter, boiler', 'oneOf: eco,full']) {
-      assert.match(doubtsOf(line).join(), /^a.yaml:1:\d+: this is one text with commas/, line);
+      assert.match(doubtsOf(line).join(), /^a.yaml:1:\d+: this is one string with commas/, line);
     }
     const meant = `title: 'Boiler, north'\nmqtt: a:1883, ws://b:80\ntext: it is hot, so stop\nwhere: min(a, b) > 1`;
     assert.deepEqual(doubtsOf(meant), []);

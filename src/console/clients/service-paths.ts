@@ -134,7 +134,7 @@ const unanswered = { description: 'No node with this service has sent its schema
 const anyError = { $ref: '#/components/schemas/Error' };
 
 const failures = {
-  400: 'The input is wrong',
+  400: 'The input is invalid',
   401: 'A login is needed',
   403: 'The user lacks the permission',
   404: 'There is no such method, or the handler found nothing',
@@ -142,6 +142,6 @@ const failures = {
   429: 'The service is overloaded',
   502: 'The handler failed, or its node went away',
   503: 'The service is not available',
-  504: 'The time was over; the call may have run',
+  504: 'The call timed out, and may have run',
   default: 'Another error',
 };

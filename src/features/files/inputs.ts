@@ -38,7 +38,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
       name,
       sha256: optional('fail if the file has another content', sha256Field),
       offset: optional('the first byte; 0 by default', whole),
-      length: optional(`most bytes, up to ${callBytesMax}`, count({ most: callBytesMax })),
+      length: optional(`maximum number of bytes, up to ${callBytesMax}`, count({ most: callBytesMax })),
     }),
     begin: fields({
       name,

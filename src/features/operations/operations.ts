@@ -100,7 +100,7 @@ export const operations = [
   defineCommand({
     usage: 'backup <folder>',
     summary: 'take a point-in-time copy of the data directories of all running nodes',
-    noAddress: 'It writes a folder, and that folder holds the keys of all accounts and devices.',
+    noAddress: 'It writes a directory that holds the keys of all accounts and devices.',
     run: async (work, { folder }) => (await import('./commands/back-up.js')).backUp(work, folder),
   }),
   defineLocalCommand({

@@ -177,6 +177,6 @@ export interface RuleExtensions {
   readonly steps?: RuleSteps;
   /** Functions for expressions. */
   readonly functions?: RuleFunctions;
-  /** An event fails if its expressions need more steps without a pause, or 100 times as many with pauses. 2,000,000 take up to about 100 ms. By default there is no limit, and the rule warns above 2,000,000. */
+  /** An event fails if its expressions need more steps without a pause, or 100 times as many with pauses. A limit of 2,000,000 is meant to keep each turn below 100 ms. By default there is no limit, and the rule warns above 2,000,000. */
   readonly expressionStepsMax?: number | undefined;
 }

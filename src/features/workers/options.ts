@@ -19,7 +19,7 @@ export const takeFields = fields({
   group: optional('join this group; needs topics'),
   topics: optional('the patterns that the group subscribes to', names),
   strategy: optional('the strategy of the group; random by default', choice(groupStrategies)),
-  concurrency: optional('the most unsettled tasks; limit or 1 by default', count({ most: tasksMax })),
+  concurrency: optional('maximum number of unsettled tasks; limit or 1 by default', count({ most: tasksMax })),
   leaseMs: optional('the time to settle or renew a task', duration({ usual: '30s', least: '1s', most: '12h' })),
   limit: optional('end the response after this many tasks', count({ most: tasksMax })),
   waitMs: optional('end the response after the first tasks, or after this time', duration({ least: '1s', most: '1h' })),

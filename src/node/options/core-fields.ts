@@ -230,7 +230,7 @@ export const processFields = fields({
     if (metadata.length <= memberMetadataBytesMax) return metadata;
     throw new Error(`give at most ${memberMetadataBytesMax} bytes, not ${metadata.length}`);
   }),
-  /** The number of other nodes above which this node prints a warning. It has a link to each of them, which takes memory (about 100 KiB) and time. */
+  /** The number of other nodes above which this node prints a warning. It has a link to each of them, and each link costs memory and CPU time. */
   linksMax: count({ usual: 200, most: 10_000 }),
   /**
    * Time that the process stays awake after it sent something over a link, in `us` or `ms`, up to `10ms`. Where few calls run at once, `500us`

@@ -14,7 +14,7 @@ export const resourceFields = fields(
     steps: code<RuleSteps>('an object', isObject),
     /** Functions for the expressions of rules. @defaultValue only the built-in functions */
     functions: code<RuleFunctions>('an object', isObject),
-    /** An event fails if the expressions of a rule need more steps without a pause, or 100 times as many with pauses. 2,000,000 take up to about 100 ms. @defaultValue no limit, and a warning above 2,000,000 */
+    /** An event fails if the expressions of a rule need more steps without a pause, or 100 times as many with pauses. A limit of 2,000,000 is meant to keep each turn below 100 ms. @defaultValue no limit, and a warning above 2,000,000 */
     expressionStepsMax: count({ least: 100_000, variable: 'SCALEBUS_EXPRESSION_STEPS_MAX' }),
     /** The protocol of gateways whose document names none. @defaultValue JSON */
     protocol: code<DeviceProtocol>('an object', isObject),
