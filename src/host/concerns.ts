@@ -147,7 +147,7 @@ export class Concerns {
     const all = this.#findWeakPoints();
     if (all.length <= concernsMax) return all;
     const message = `${all.length - concernsMax} are not listed`;
-    return [...all.slice(0, concernsMax), { subject: 'more data', message, remedy: 'fix the others first' }];
+    return [...all.slice(0, concernsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
   }
 
   #listRaised(): readonly OpenConcern[] {

@@ -100,7 +100,7 @@ export async function checkDataFolder(path: string): Promise<readonly Finding[]>
       ),
     ];
   } catch (error) {
-    return [failure('data folder', error, 'use a directory that the user of the node can write to')];
+    return [failure('data folder', error, 'give a folder that the user of the node can write to')];
   }
 }
 

@@ -86,8 +86,7 @@ function judgeReplication({ dataNodes, copies, hasRegistry }: Keeping): readonly
     ? 'some data may be kept less safely than you expect'
     : 'a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs';
   const message = `it is ${groups}, so ${harm}`;
-  const remedy = 'give all nodes with a data directory the same value, and restart them in turn';
-  return [{ subject, message, remedy }];
+  return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
 }
 
 function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly WeakPoint[] {
@@ -95,13 +94,13 @@ function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly
   const subject = 'all stored data';
   const names = listNames(dataNodes.map(({ name }) => name));
   if (dataNodes.length === 0) {
-    const message = 'no node has a data directory, so it is lost when all nodes stop, as in a power failure';
+    const message = 'no node has a data folder, so it is lost when all nodes stop, as in a power failure';
     return [{ subject, message, remedy: 'give three nodes the option `data`' }];
   }
-  const remedy = 'run three nodes with data directories on three machines';
-  if (dataNodes.length === 1) return [{ subject, message: `only ${names} has a data directory and runs`, remedy }];
+  const remedy = 'run three nodes with data folders on three machines';
+  if (dataNodes.length === 1) return [{ subject, message: `only ${names} has a data folder and runs`, remedy }];
   if (new Set(dataNodes.map(({ machine }) => machine)).size > 1) return [];
-  return [{ subject, message: `the nodes with a data directory (${names}) run on one machine`, remedy }];
+  return [{ subject, message: `the nodes with a data folder (${names}) run on one machine`, remedy }];
 }
 
 /** Data with one replica, and a cluster on one machine, are named for that already. */
@@ -185,8 +184,8 @@ function judgeReports({ roles, copies }: Keeping): readonly WeakPoint[] {
 
 function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoint[] {
   if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
-  const message = `acknowledgements do not wait for it on ${self}, which has no data directory, so it can miss reports`;
-  const remedy = 'run it on nodes with a data directory and the option `copies`';
+  const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
+  const remedy = 'run it on nodes with a data folder and the option `copies`';
   return unlisted.map((subject) => ({ subject, message, remedy }));
 }
 

@@ -26,7 +26,7 @@ const roundMs = 2000;
 const settleMs = 30_000;
 const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
 const notErased: Obstacle = ['their old values have not been erased from the disk yet', wait];
-const fixLinks = 'these nodes have no link to this one: fix their certificates or the network, or stop them';
+const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
 export class SecretConverter {
@@ -84,7 +84,7 @@ export class SecretConverter {
     try {
       this.#report(await this.#advance());
     } catch (error) {
-      this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'fix the cause; it is retried']);
+      this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is retried']);
     }
     this.#isRunning = false;
   }
@@ -133,7 +133,7 @@ export class SecretConverter {
     const { links } = this.#host.clusterParts;
     const unlinked = late.filter((name) => name !== this.#host.name && links.findLink(name) === undefined);
     if (unlinked.length === 0) return [`${this.#describeWork()} by ${late.join(', ')}`, wait];
-    return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, fixLinks];
+    return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, mendLinks];
   }
 
   /** Resolves with whether the share of this node is converted. */
@@ -187,5 +187,5 @@ function findDisagreement(key: string, { different, unknown }: OtherMembers): Ob
     return [`${start}, which is not that of ${different.join(', ')}`, remedy];
   }
   if (unknown.length === 0) return undefined;
-  return [`${start}, because the key of ${unknown.join(', ')} is not known`, fixLinks];
+  return [`${start}, because the key of ${unknown.join(', ')} is not known`, mendLinks];
 }

@@ -127,7 +127,7 @@ describe('what one failure can lose', () => {
     assert.deepEqual(lines.map(stripVTControlCharacters), [
       'What one failure can lose:',
       '  option copies: it is 3 on a, b; not set on c, so a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs',
-      '    give all nodes with a data directory the same value, and restart them in turn',
+      '    give all nodes with a data folder the same value, and restart them in turn',
     ]);
     await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));
   });
