@@ -44,7 +44,15 @@ describe('five nodes in network namespaces', function namespaces() {
       ],
     });
     await reach(cutAt + 60_000);
-    assert.ok(wire.agrees(['n1', 'n2']) && wire.agrees(['n3', 'n4', 'n5']), 'each side holds together');
+    const removals = told(wire, 'failed', cutAt);
+    const inSides = removals.filter((line) => /^n[12]: failed n[12]$|^n[345]: failed n[345]$/.test(line));
+    assert.deepEqual(inSides, [], 'no node is removed by its own side');
+    // With this loss some member is often suspect for a moment, so a single sample would fail by chance.
+    await eventually(
+      'each side to agree',
+      () => wire?.agrees(['n1', 'n2']) === true && wire.agrees(['n3', 'n4', 'n5']),
+      15_000,
+    );
     for (const near of ['n1', 'n2']) {
       for (const far of ['n3', 'n4', 'n5']) {
         assert.ok(!wire.isThereFor(near, far) && !wire.isThereFor(far, near), `${near} and ${far} are cut`);
