@@ -6,6 +6,7 @@ import { partToBytes } from './message-codec.js';
 import { incarnationMax } from './message-fields.js';
 import type { FactsOwner } from './facts-owner.js';
 import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.js';
+import type { Suspicion } from './suspicion.js';
 import type { SwimParts } from './swim-parts.js';
 import { isConfirmed, isExtended } from './verdict.js';
 
@@ -90,6 +91,7 @@ export class Facts {
       const suspicion = this.#parts.suspicions.find(slot);
       if (suspicion === undefined) return;
       suspicion.own = true;
+      this.#parts.suspectNotices.schedule(suspicion);
       this.#parts.suspicions.countRemover(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
       // Nodes that still count on the member then start their own suspicion.
@@ -357,18 +359,20 @@ export class Facts {
     table.mark(slot, 'suspect', message.incarnation, now);
     this.#reviewConfirmers();
     gossip.add(slot, partToBytes(message));
-    this.#dogpile(slot);
+    this.#dogpile(suspicion);
     if (wasAlive) this.emit('suspect', slot, out);
   }
 
   /**
    * Probes the member at the next turn. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
    */
-  #dogpile(slot: number): void {
-    const { options, table, random, workQueue } = this.#parts;
+  #dogpile(suspicion: Suspicion): void {
+    const { options, table, random, workQueue, suspectNotices } = this.#parts;
     if (!options.dogpile) return;
     const others = Math.max(1, table.liveCount);
-    if (others <= options.dogpileNodes || random.below(others) < options.dogpileNodes) workQueue.wantProbe(slot);
+    if (others > options.dogpileNodes && random.below(others) >= options.dogpileNodes) return;
+    workQueue.wantProbe(suspicion.slot);
+    suspectNotices.schedule(suspicion);
   }
 
   /**

@@ -62,6 +62,27 @@ export class Outbox {
     return true;
   }
 
+  /**
+   * Tells a suspect that it is suspected, or only pings it if the suspicion is private, because any response ends that.
+   * No updates are added: their few transmissions would be wasted on a member that is probably unreachable.
+   */
+  sendNotice(slot: number, out: SwimEffects): void {
+    const { table, suspicions } = this.#parts;
+    const { name, epoch, address } = table.lifeOf(slot);
+    this.#begin(slot);
+    if (suspicions.find(slot)?.isPrivate === true) this.#writer.add({ kind: 'ping', seq: unusedSeq, name, epoch });
+    else this.#addNotice(slot);
+    this.#send(address, out);
+  }
+
+  /** Tells a member this node's incarnation. Nothing is added, so the datagram never causes another one in response. */
+  sendAlive(slot: number, out: SwimEffects): void {
+    const { self, table } = this.#parts;
+    this.#begin(slot);
+    this.#writer.add({ kind: 'alive', life: self.life, incarnation: self.incarnation });
+    this.#send(table.lifeOf(slot).address, out);
+  }
+
   /** Sends a question in a datagram of full size, so that a forged sender address cannot multiply traffic. */
   padded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(-1);
@@ -171,6 +192,9 @@ export class Outbox {
     out.send(address, bytes);
   }
 }
+
+/** Drawn sequence numbers start above it, so its acknowledgement answers no probe. */
+const unusedSeq = 0;
 
 /** The receiver of a question, and the minimum length of the question as a share of a full datagram. */
 export interface QuestionTarget {

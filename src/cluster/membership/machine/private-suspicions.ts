@@ -30,7 +30,7 @@ export class PrivateSuspicions {
 
   /** Suspects a member without telling other nodes. */
   suspect(now: MonotonicMs, slot: number, out: SwimEffects): void {
-    const { table, suspicions, self } = this.#parts;
+    const { table, suspicions, suspectNotices, self } = this.#parts;
     if (!table.isAlive(slot) || this.#slots.length >= suspicionsMax) return;
     const incarnation = table.incarnationOf(slot);
     const suspicion = suspicions.start(now, { slot, incarnation }, { members: table.liveCount });
@@ -38,6 +38,7 @@ export class PrivateSuspicions {
     suspicion.own = true;
     suspicions.confirm(suspicion, self.life.name, false);
     table.mark(slot, 'suspect', incarnation, now);
+    suspectNotices.schedule(suspicion);
     this.#slots.push(slot);
     this.#facts.emit('suspect', slot, out);
   }

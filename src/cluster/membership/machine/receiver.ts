@@ -84,11 +84,25 @@ export class Receiver {
     this.#hear(now, out);
     // A node that asks can read the version that it uses.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
+    this.#readParts(now, { address: from, head, answerBytesMax }, out);
+  }
+
+  #readParts(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {
+    const { parts, joiner, outbox } = this.#deps;
+    const { counts, table, self, options } = parts;
+    let isAccused = false;
     for (let part = this.#reader.next(); part !== undefined; part = this.#reader.next()) {
       if (part === 'unknown') counts['drop-unknown-part'] += 1;
       else if (part === 'malformed') counts['drop-malformed'] += 1;
-      else this.#dispatch(now, { address: from, slot: findSender(table, head), head, answerBytesMax }, part, out);
+      else {
+        isAccused ||= isAccusationOf(self.life, part);
+        this.#dispatch(now, { ...origin, slot: findSender(table, origin.head) }, part, out);
+      }
     }
+    if (!isAccused || !options.dogpile || !joiner.isUp) return;
+    // Gossip may not bring the refutation to this sender, or may have stopped carrying it.
+    const slot = findSender(table, origin.head);
+    if (slot >= 0) outbox.sendAlive(slot, out);
   }
 
   /** Counts a datagram whose sender is not listened to. */
@@ -208,6 +222,10 @@ interface Sender extends SyncPeer {
 function findSender(table: SwimParts['table'], head: PacketHead): number {
   const slot = table.findSlot(head.name);
   return slot >= 0 && table.lifeOf(slot).epoch === head.epoch ? slot : -1;
+}
+
+function isAccusationOf({ name, epoch }: NodeId, message: SwimMessage): boolean {
+  return (message.kind === 'suspect' || message.kind === 'failed') && message.name === name && message.epoch === epoch;
 }
 
 /** Reports a node with another label or key, from the reason why its datagram was dropped. */

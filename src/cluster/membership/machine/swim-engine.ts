@@ -26,6 +26,7 @@ import { Reconnect } from './reconnect.js';
 import { Relay } from './relay.js';
 import { Spread } from './spread.js';
 import { WrongVerdicts } from './wrong-verdicts.js';
+import { SuspectNotices } from './suspect-notices.js';
 import { Suspicions } from './suspicion.js';
 import { TableDigests } from './table-digests.js';
 import { SwimView } from './view.js';
@@ -145,6 +146,7 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
   if (setup.known === undefined) table.put(self.life, self.incarnation);
   else table.copyFrom(setup.known);
   const freshness = { share: options.freshShare, least: options.gossipFanout * freshRounds };
+  const suspicions = new Suspicions(options);
   return {
     options,
     random,
@@ -153,7 +155,8 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
     gossip: new Dissemination(options.retransmitFactor, options.gossipQueueMax, freshness),
     spreads: new Dissemination(options.retransmitFactor, spreadsMax, freshness),
     health: new LocalHealth(options.healthMax),
-    suspicions: new Suspicions(options),
+    suspicions,
+    suspectNotices: new SuspectNotices(options, suspicions),
     workQueue: new WorkQueue(),
     contactCheck: new ContactCheck(now),
     peerLags: new PeerLags(now),

@@ -103,7 +103,11 @@ export interface SwimOptions {
    * @defaultValue true
    */
   readonly ringProbes: boolean;
-  /** Probes a newly suspected member next instead of waiting for its turn. @defaultValue true */
+  /**
+   * Probes a newly suspected member next instead of waiting for its turn. Before the verdict, the member is also told
+   * of the suspicion repeatedly (with `buddy`), and sends its refutation directly to whoever told it.
+   * @defaultValue true
+   */
   readonly dogpile: boolean;
   /** Expected number of nodes that do so. More of them bring no further confirmations. @defaultValue 16 */
   readonly dogpileNodes: number;

@@ -10,6 +10,7 @@ import type { LastEpochs } from './last-epochs.js';
 import type { LocalHealth } from './local-health.js';
 import type { MemberTable } from './member-table.js';
 import type { SwimOptions } from './swim-options.js';
+import type { SuspectNotices } from './suspect-notices.js';
 import type { Suspicions } from './suspicion.js';
 
 /** What the parts of one state machine share. Each part changes only its own state and reads the others here. */
@@ -24,6 +25,7 @@ export interface SwimParts {
   readonly spreads: Dissemination;
   readonly health: LocalHealth;
   readonly suspicions: Suspicions;
+  readonly suspectNotices: SuspectNotices;
   readonly workQueue: WorkQueue;
   readonly contactCheck: ContactCheck;
   readonly peerLags: PeerLags;

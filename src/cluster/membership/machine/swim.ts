@@ -26,7 +26,8 @@ import type { SwimView } from './view.js';
  * - `dissemination`, `rounds`, `gossip-order`: how updates spread
  * - `anti-entropy`: repairing tables that differ
  * - `metadata`, `spread`, `table-digests`: what else travels with gossip
- * - `new-life-check`, `wrong-verdicts`, `reconnect`, `local-health`, `peer-lags`: protection against wrong verdicts
+ * - `suspect-notices`, `new-life-check`, `wrong-verdicts`, `reconnect`, `local-health`, `peer-lags`: protection
+ *   against wrong verdicts
  * - `receiver`, `outbox`, `packet`, `messages`, `message-codec`, `datagram-seal`: datagrams in and out
  * - `swim-options`, `swim-profiles`, `swim-engine`, `swim-parts`: options, and how the parts are put together
  */
@@ -76,6 +77,7 @@ export class SwimMachine {
       relay.nextAt,
       joiner.nextAt,
       facts.nextAt,
+      parts.suspectNotices.nextAt,
       newLifeCheck.nextAt,
       metadata.nextAt,
       reconnect.nextAt,
@@ -111,6 +113,7 @@ export class SwimMachine {
     prober.tick(now, out);
     relay.tick(now, out);
     facts.tick(now, out);
+    parts.suspectNotices.tick(now, (slot) => this.#engine.outbox.sendNotice(slot, out));
     newLifeCheck.tick(now, out);
     metadata.tick(now, out);
     antiEntropy.tick(now, out);

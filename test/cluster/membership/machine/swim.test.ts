@@ -138,6 +138,19 @@ describe('the SWIM state machine', function machine() {
       assert.deepEqual(bench.events, []);
     });
 
+    it('repeats its refutation to a member that has missed it, and to no unknown sender', () => {
+      const bench = Bench.up(others);
+      const accusation = suspect('self', 'a', { epoch: 5000 });
+      bench.receive('a', [accusation]);
+      bench.clear();
+      bench.receive('b', [accusation, accusation]);
+      bench.receive('unknown', [accusation]);
+      assert.deepEqual(
+        bench.sent.map(({ to, parts }) => [to, ...parts.map((part) => part.kind === 'alive' && part.incarnation)]),
+        [['b:1', 1]],
+      );
+    });
+
     it('adds the suspicion to every message for the suspect', () => {
       const bench = Bench.up(others);
       bench.receive('a', [suspect('b', 'a')]);

@@ -1,0 +1,64 @@
+import type { MonotonicMs } from '../../../base/clock.js';
+import type { Suspicion, Suspicions } from './suspicion.js';
+import type { SwimOptions } from './swim-options.js';
+
+/** The notices that are still to be sent for one suspicion. */
+interface Schedule {
+  left: number;
+  /** Relative to the start of the suspicion, so that whatever postpones the verdict postpones the notices too. */
+  nextAfterMs: number;
+}
+
+/**
+ * Decides when a suspect is told of its suspicion again, so that a few lost datagrams do not remove a live member.
+ *
+ * Gossip and probes are not enough in a partition: most transmissions of a refutation go to unreachable members, and
+ * failed probes lower local health until a probe period is longer than a suspicion.
+ */
+export class SuspectNotices {
+  readonly #isEnabled: boolean;
+  readonly #suspicions: Suspicions;
+  readonly #schedules = new Map<Suspicion, Schedule>();
+  readonly #scheduled = new WeakSet<Suspicion>();
+
+  constructor(options: SwimOptions, suspicions: Suspicions) {
+    this.#isEnabled = options.dogpile && options.buddy;
+    this.#suspicions = suspicions;
+  }
+
+  /** When `tick` has work to do. */
+  get nextAt(): number {
+    let next = Number.POSITIVE_INFINITY;
+    for (const [{ startedAt }, { nextAfterMs }] of this.#schedules) next = Math.min(next, startedAt + nextAfterMs);
+    return next;
+  }
+
+  /** Schedules the notices of a suspicion, at most once. */
+  schedule(suspicion: Suspicion): void {
+    if (!this.#isEnabled || this.#scheduled.has(suspicion) || this.#schedules.size >= schedulesMax) return;
+    this.#scheduled.add(suspicion);
+    this.#schedules.set(suspicion, { left: noticesMax, nextAfterMs: suspicion.times.minMs * firstShare });
+  }
+
+  /** Calls `notify` with each suspect whose notice is due. */
+  tick(now: MonotonicMs, notify: (slot: number) => void): void {
+    for (const [suspicion, schedule] of this.#schedules) {
+      const { slot, startedAt, times } = suspicion;
+      const isOpen = this.#suspicions.find(slot) === suspicion;
+      if (isOpen && now >= startedAt + schedule.nextAfterMs) {
+        schedule.left -= 1;
+        schedule.nextAfterMs = now - startedAt + times.minMs * intervalShare;
+        notify(slot);
+      }
+      if (!isOpen || schedule.left === 0) this.#schedules.delete(suspicion);
+    }
+  }
+}
+
+/** With 20 % loss in each direction, ten round trips all fail in 4 of 100,000 cases. */
+const noticesMax = 10;
+/** Shares of the shortest suspicion. Gossip refutes most before the first notice, and the last leaves time for a response. */
+const firstShare = 0.4;
+const intervalShare = 0.05;
+/** Limits the traffic when many members fall silent together. Further suspects get notices only if they are accused again. */
+const schedulesMax = 32;
