@@ -36,7 +36,7 @@
  * - `in-use`: Another process has the data directory, or the log is open already. Stop the other user.
  * - `disk-full`: The disk, or a limit of the log, is full. Free space or raise the limit.
  * - `disk-failed`: The file system reported an error. See `cause` and check the disk.
- * - `damaged`: Stored data is damaged, and the node cannot continue without it. Restore it from a backup.
+ * - `damaged`: Stored or received data is corrupt. Restore a backup only if no intact replica or original is left.
  * - `internal`: This is a bug in scalebus. Please report it.
  */
 export type ErrorCode =

@@ -69,7 +69,7 @@ export interface SwimOptions {
    * @defaultValue 4200
    */
   readonly suspicionMinMs: number;
-  /** Minimum length of a suspicion after two members, or the only other one, saw the machine refuse connections. @defaultValue 500 */
+  /** Length of a suspicion after two members, or the only other one, saw the machine refuse connections. @defaultValue 500 */
   readonly suspicionRefusedMs: number;
 
   /**
