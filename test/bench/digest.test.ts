@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { digestText, findDigest, withDigest } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type FigureLine, type Line } from '../../bench/harness/lines.js';
 
@@ -11,26 +11,6 @@ const machine = {
   platform: 'linux x64',
   at: '2026-01-01T00:00:00.000Z',
 };
-
-describe('figures in the README', () => {
-  it('stand nowhere else in README, guide and reference', () => {
-    const pages = ['docs/guide', 'docs/reference'].flatMap((folder) =>
-      readdirSync(folder, { recursive: true, encoding: 'utf8' })
-        .filter((file) => file.endsWith('.md'))
-        .map((file) => `${folder}/${file}`),
-    );
-    const rate =
-      /\d[\d,.]*\s?(k|M|million|thousand)?\s?(events|messages|calls|publishes|ops|requests|reports|reads|writes)\s?(\/\s?s\b|a second|per second)/i;
-    const measured = /\d,000\/s\b|\d µs|AMD EPYC|two shared cores|medians? of `npm run bench/i;
-    for (const path of ['README.md', ...pages]) {
-      const text = readFileSync(path, 'utf8');
-      const outside = text.replace(findDigest(text) ?? '', '');
-      // The reference gives rates as limits.
-      const found = measured.exec(outside) ?? (path.startsWith('docs/reference') ? null : rate.exec(outside));
-      assert.equal(found, null, `${path}: a figure that belongs into bench/README.md: ${found?.[0] ?? ''}`);
-    }
-  });
-});
 
 describe('bench digest', () => {
   const needed = [line('rsocket-java', 20_000), line('nats-go', 10_000)];

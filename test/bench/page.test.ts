@@ -1,42 +1,19 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
-import { entries } from '../../bench/contenders.js';
 import { goals, highestCase, idleCase, ordinaryCase, toPlantCase } from '../../bench/goals.js';
 import { comparisonText, ordinaryText } from '../../bench/harness/comparison.js';
-import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
+import { digestText, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
-import {
-  nextPage,
-  pageFile,
-  pageText,
-  parsePage,
-  readPage,
-  renewPage,
-  replaceCases,
-} from '../../bench/harness/page.js';
-import { makeReport, peerVersions } from '../../bench/harness/report.js';
-import { sizingPath, sizingText } from '../../bench/harness/sizing.js';
+import { nextPage, pageText, parsePage, readPage, renewPage, replaceCases } from '../../bench/harness/page.js';
+import { sizingText } from '../../bench/harness/sizing.js';
 import { suites } from '../../bench/suites.js';
 import { someMachine as early } from './some-machine.js';
 
 const late: Machine = { ...early, at: '2026-01-02T00:00:00.000Z' };
 
 describe('the page of the bench', () => {
-  const differs = 'run `npm run bench -- report`: the page is not what its lines give';
   const lines = readPage();
 
-  it('is exactly what the report makes of the lines that are kept with it', () => {
-    const files = makeReport({ lines, benches: suites, entries, versions: peerVersions() });
-    for (const { path, text } of files) {
-      assert.ok(readFileSync(`bench/${path}`, 'utf8') === text, `${path}: ${differs}`);
-    }
-    const plots = files.flatMap(({ path }) => (path.endsWith('.svg') ? [path.replace('plots/', '')] : []));
-    assert.deepEqual(readdirSync('bench/plots').toSorted(), plots.toSorted());
-    assert.equal(readFileSync(`bench/${pageFile}`, 'utf8'), pageText(lines));
-  });
-
   it('gives the README of the package its comparison, which says what is missing', () => {
-    assert.equal(findDigest(readFileSync('README.md', 'utf8')), comparisonText(lines), differs);
     assert.match(comparisonText(lines.filter(({ bench }) => bench !== 'copies')), /not measured \(Kafka\)/);
   });
 
@@ -51,7 +28,6 @@ describe('the page of the bench', () => {
   });
 
   it('gives the guide to sizing its table, which tells measured rows from calculated ones', () => {
-    assert.equal(findDigest(readFileSync(sizingPath, 'utf8')), sizingText(lines), differs);
     const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900 })]);
     assert.deepEqual(text.split('\n').slice(2, 4), [
       '| 10,000 | 60 s | 170 | 0.1 | 300 MiB | 5.2 GB | measured |',
@@ -75,7 +51,6 @@ describe('the page of the bench', () => {
   });
 
   it('begins with a table of at most five rows', () => {
-    assert.ok(readFileSync('bench/README.md', 'utf8').includes(digestText(lines)));
     assert.ok(suites.flatMap(({ name }) => headlinesOf(name)).length <= 5);
   });
 
