@@ -5,7 +5,7 @@ import type { SwimOptions } from './swim-options.js';
 /** The notices that are still to be sent for one suspicion. */
 interface Schedule {
   left: number;
-  /** Relative to the start of the suspicion, so that whatever postpones the verdict postpones the notices too. */
+  /** Relative to the start of the suspicion, so that moving the start, as after a stall, moves the notices too. */
   nextAfterMs: number;
 }
 

@@ -151,6 +151,20 @@ describe('the SWIM state machine', function machine() {
       );
     });
 
+    it('tells a silent suspect ten times before it removes it', () => {
+      const bench = Bench.up(others, { streamPing: false });
+      bench.receive('a', [{ kind: 'failed', ...claim('b'), from: 'a' }]);
+      // Gossip has spent its transmissions by then.
+      bench.run(1600, () => answerPings(bench, ['b']));
+      bench.clear();
+      bench.run(2500, () => answerPings(bench, ['b']));
+      const notices = bench.answered.filter(
+        ({ to, parts }) => to === 'b:1' && parts.every(({ kind }) => kind === 'suspect'),
+      );
+      assert.equal(notices.length, 10);
+      assert.deepEqual(bench.events, []);
+    });
+
     it('adds the suspicion to every message for the suspect', () => {
       const bench = Bench.up(others);
       bench.receive('a', [suspect('b', 'a')]);
