@@ -110,7 +110,7 @@ export function comparisonText(lines: readonly Line[]): string {
     '| --- | --- | --- |',
     ...rows,
     '',
-    `The reports arrive at 3,000 per second. The replicas acknowledge after their fsync, and all others from memory. ${tradeText}`,
+    `The last two rows are for 3,000 reports per second, on one node and on three. Only the three nodes wait for an fsync before they acknowledge. ${tradeText}`,
     '',
     `${highest.text} ${new Intl.ListFormat('en-GB').format(listCells(highest, lines, 'reports/s'))}.`,
     `${ordinary.text} ${listCells(ordinary, lines, 'cores')[0]}.`,
