@@ -9,7 +9,6 @@ import {
 } from './command-tables.js';
 import { createErrorTable } from './error-table.js';
 import { budgetsPage, fillLimitNumbers, limitsPage } from './limit-numbers.js';
-import { createLimitOptionTable } from './limit-options.js';
 import { metricTables } from './metric-tables.js';
 
 const parts: Readonly<Record<string, Readonly<Record<string, () => string | Promise<string>>>>> = {
@@ -20,7 +19,7 @@ const parts: Readonly<Record<string, Readonly<Record<string, () => string | Prom
     commands: createCommandSections,
   },
   'docs/reference/errors.md': { codes: createErrorTable },
-  [limitsPage]: { options: createLimitOptionTable },
+  [limitsPage]: {},
   [budgetsPage]: {},
   'docs/reference/metrics.md': metricTables,
 };
