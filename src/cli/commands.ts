@@ -34,8 +34,9 @@ Examples:
 
 const exitCodeHelp = `
 Exit codes: 0 done; 1 failed; 2 usage error, nothing was tried; 3 nothing serves or answers the request;
-4 timeout, the work may have been done; 5 the node cannot be reached, its address or name is taken, or the cluster
-refuses for now, as with an unsafe drain or an incomplete backup; 130 interrupted before the end.
+4 timeout, the work may have been done; 5 the connection or login failed, a permission is missing, a name or
+address is taken, or the cluster refuses for now, as with an unsafe drain or an incomplete backup;
+130 interrupted before the end.
 
 Commands with the flag --node connect to a running node: --node HOST:PORT, or SCALEBUS_NODE, or the first
 node that answers on ports 7700 to 7715 of this machine. After "scalebus login", or with SCALEBUS_TOKEN,

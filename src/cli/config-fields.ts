@@ -195,8 +195,9 @@ const sizedProfile = fields({
 export const configFields = fields({
   ...nodeFields.shape,
   /**
-   * Defaults for one machine, a local network or a wide one: `local`, `lan` or `wan`, or with the expected number of nodes, as in
-   * `{ kind: wan, nodes: 50 }`. @defaultValue `local` on a loopback address, else `lan`
+   * Selects defaults for one machine (`local`), a local network (`lan`) or a wide area network (`wan`). The object form
+   * adds the expected number of nodes, as in `{ kind: wan, nodes: 50 }`.
+   * @defaultValue `local` on a loopback address, else `lan`
    */
   profile: converted(either([profileKind, sizedProfile]), (given) =>
     typeof given === 'string' ? profiles[given]() : profiles[given.kind](given.nodes),
@@ -209,7 +210,7 @@ export const configFields = fields({
       fields(
         {
           ...registryFields.shape,
-          /** The addresses of the 1, 3 or 5 first voters. `self` makes this node the only voter. */
+          /** The addresses of the 1, 3 or 5 initial voters. `self` makes this node the only voter. */
           voters,
         },
         { prepare: withoutOtherStores },

@@ -39,12 +39,15 @@ export const consoleFields = fields({
   /** `host:port` to listen on. Port 0 picks any free port. @defaultValue 127.0.0.1:7780 */
   listen: text({ expected: "host:port, such as '127.0.0.1:7780'" }),
   /**
-   * `true`: a login is always needed, and the accounts of the cluster can log in. `false`: they cannot.
+   * Whether cluster accounts can log in. `true` also makes a login mandatory.
    * @defaultValue accounts can log in; a login is needed once an account has the permission `view`, `manage`, `append`,
    * `start`, `work`, `consume`, `provide` or `join`
    */
   accounts: boolean(),
-  /** Names and passwords of users that only this console has. A user with only a password may do everything. One with `{ password, mayChange }` may change things only if `mayChange` is `true`. */
+  /**
+   * User names and passwords that are valid only for this console. A user given as a plain password has full access. A
+   * user given as `{ password, mayChange }` is read-only unless `mayChange` is `true`.
+   */
   users: map(either([secret({ expected }), account, ownAccount], { expected }), {
     expected: "an object of names and passwords, such as { anna: 'a long secret text' }",
   }),

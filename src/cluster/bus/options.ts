@@ -38,11 +38,14 @@ export const clusterBusFields = fields({
   /** Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more memory for each peer. */
   windowBytesMax: size({ usual: '8MiB', least: '64KiB', most: '1GiB' }),
   /**
-   * Maximum number of events that wait for one `block` subscription of a peer. Beyond it, `publish` drops and
-   * `publishFrom` waits.
+   * Maximum number of pending events for each subscription with `overflow: 'block'` on a peer. Beyond it, `publish`
+   * drops events and `publishFrom` waits.
    */
   ownLaneEventsMax: count({ usual: 1024, most: 1_048_576 }),
-  /** Maximum number of topics without wildcards that this node announces one by one; beyond it, it announces hashes. */
+  /**
+   * Maximum number of subscribed topics without wildcards that this node announces to its peers individually. Beyond
+   * it, the node announces their hashes instead.
+   */
   exactRowsMax: count({ usual: 512, least: 0, most: 65_536 }),
 });
 
@@ -51,9 +54,10 @@ export const busFields = fields(
   {
     ...eventBusFields.shape,
     /**
-     * How values of events are encoded between nodes that have the same codec. Other nodes, and all requests, use
-     * MessagePack. `json` refuses values that JSON cannot carry. A custom `Codec` must pass `checkCodec` of
-     * `scalebus/testing` and needs its own name. Both are slower than the default.
+     * How event values are encoded between nodes that have the same codec. Other nodes, and all requests, use
+     * MessagePack. `json` refuses values that JSON cannot represent. A custom `Codec` must pass `checkCodec` of
+     * `scalebus/testing` and needs its own name. `json` and custom codecs are usually slower than `msgpack`, because
+     * they encode each value in full, without shared shape definitions.
      */
     codec: either([choice(['msgpack', 'json']), code<Codec>('a codec', isCodec)], {
       usual: 'msgpack',

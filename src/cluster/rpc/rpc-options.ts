@@ -78,10 +78,11 @@ export const rpcFields = fields(
     /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
     tracing: boolean({ usual: true }),
     /**
-     * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20
-     * this makes every promise of the process a little slower. `lazy` enables it only at the node's first `client()` or
-     * `current()`. A handler that began earlier, and creates that first client after an `await`, passes on no deadline.
-     * Create clients at startup, or use `true`. With `false` a handler passes on `context.remainingMs()` itself.
+     * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call. On
+     * Node 20 this slightly slows down every promise in the process. `lazy` enables it on the node's first `client()`
+     * or `current()` call. If a handler that is already running creates that first client after an `await`, its
+     * deadline is not propagated, so create clients at startup or use `true`. With `false`, a handler must pass on
+     * `context.remainingMs()` itself.
      */
     inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
     /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
@@ -93,7 +94,7 @@ export const rpcFields = fields(
     inFlightMax: number({ ...fromOne, usual: 16_384 }),
     /** Maximum depth of nested calls, which stops endless call loops. */
     depthMax: number({ ...fromOne, usual: 64 }),
-    /** Items that the caller of a channel may send before the handler has read them. */
+    /** Number of items that the caller of a channel may send before the handler has read them. */
     inputCredit: number({ ...fromOne, usual: 64 }),
     /** The circuit breaker, which temporarily stops calls to a failing instance. */
     breaker: breakerFields,

@@ -135,7 +135,10 @@ const queue = fields(
 
 /** How the bridge queues, sends and changes its server. */
 export const deliveryFields = fields({
-  /** What a sender waits for: this node has the message, the queue has it, or the server has confirmed it. */
+  /**
+   * When a message is acknowledged to its sender: once this node has it (`received`), once it is in the queue
+   * (`stored`), or once the server has confirmed it (`delivered`).
+   */
   ack: choice(['received', 'stored', 'delivered'], { usual: 'stored' }),
   /** How long a sender waits for the acknowledgement that `ack` selects. */
   ackTimeoutMs: duration({ usual: '30s', most: '1d' }),
@@ -182,7 +185,7 @@ export const mqttFilter = converted(anyText, (text) => {
 
 /** What is done with the value of a message, in both directions. */
 export const valueFields = fields({
-  /** Only messages for which this condition holds. @defaultValue all */
+  /** A condition that a message must meet to pass. @defaultValue all messages pass */
   where: condition,
   /** An expression for the value, or an object of expressions. @defaultValue the value as it is */
   value: expression,
@@ -204,7 +207,11 @@ export const forwardFields = fields({
   from: texts,
   /** An MQTT topic filter, instead of `from`. */
   localTopic: mqttFilter,
-  /** The topic at the server: a template, or a filter whose wildcards are filled. @defaultValue the topic of the event */
+  /**
+   * The topic on the server: a template, or a filter whose wildcards are replaced with the levels that they matched in
+   * the local topic.
+   * @defaultValue the topic of the event
+   */
   remoteTopic: anyText,
   /** An expression. Messages of one key keep their order. @defaultValue the topic of the event */
   key: expression,

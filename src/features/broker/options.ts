@@ -139,7 +139,10 @@ export const brokerLimits = fields({
   publisherHeader: boolean({ usual: false }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
-  /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. With the node option `copies` it always waits for streams, bridges and rules. */
+  /**
+   * When a message is acknowledged. With `handled`, the broker also waits for the programs, streams and bridges that
+   * consume it. With the node option `copies`, it always waits for streams, bridges and rules.
+   */
   confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
   /** With `confirm: handled`: how long an MQTT 3.1.1 message stays unacknowledged while a handler fails on it or it cannot be retained. It is then discarded and logged. */
   resendMaxMs: duration({ usual: '10m', least: 0 }),
@@ -214,8 +217,8 @@ export const mqttBrokerFields = fields({
   /** Runs the device gateway on the same listeners: `true`, or its options. @defaultValue false; with `scalebus node` true */
   devices: either([boolean(), gatewayFields], { expected: 'true, false or options of the gateway' }),
   /**
-   * Login methods, tried in order. The first one that knows a client decides. Without any, the broker accepts only
-   * loopback addresses, unless `insecure` is true.
+   * Login methods, tried in order. The first one that recognizes the client accepts or refuses it. Without any, the
+   * broker accepts only loopback addresses, unless `insecure` is true.
    */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
   /**
@@ -229,8 +232,8 @@ export const mqttBrokerFields = fields({
    */
   authorizer: authorizerFields,
   /**
-   * The client ids reserved for each user, with `*` as a wildcard. Nobody else may use them. The user `*` limits all
-   * other ids.
+   * The client ids reserved for each user, with `*` as a wildcard. No other user may use them. If there is an entry for
+   * the user `*`, all unreserved ids must match it.
    * @defaultValue anyone may use any id
    */
   clientIds: namesByUser,

@@ -40,7 +40,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give up to 1 MiB of a file, in Base64',
+    summary: 'read up to 1 MiB of a file, in Base64',
     input: inputs.read,
     wire: wires.read,
     tenants: ofName,

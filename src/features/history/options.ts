@@ -31,13 +31,17 @@ export const historyFields = fields({
    * @defaultValue `4GiB`
    */
   inboxBytesMax: size({ least: '64MiB' }),
-  /** The devices are divided among this many partitions, whose leaders spread over the nodes. It cannot be changed later. @defaultValue 1 */
+  /**
+   * Number of partitions among which the devices are divided. Their leaders are spread across the nodes. The number
+   * cannot be changed later.
+   * @defaultValue 1
+   */
   partitions: count({ most: 32 }),
 });
 
 /** The fields of the kind `history`. */
 export const historyResource = fields({
-  /** The products whose devices it records. @defaultValue all that no other history names */
+  /** The products whose devices are recorded. @defaultValue all products that no other history lists */
   products: list(text({ pattern: /^[^/*]+$/, expected: 'the name of a product' }), {
     single: true,
     least: 1,

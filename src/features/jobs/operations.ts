@@ -62,7 +62,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give a page of the runs of a job: first the open ones, then the newest that have ended',
+    summary: 'list the runs of a job: unfinished ones first, then finished ones, newest first',
     input: fields({ name, state, ...page, after: optional('next of the page before') }),
     wire: wires.runs,
     http: 'GET /api/jobs/runs',
@@ -109,7 +109,7 @@ export const operations = [
   }),
   defineOperation({
     ...change,
-    summary: 'start a run, unless the job knows its id',
+    summary: 'start a run, unless one with its id exists',
     input: fields({ name, ...newRun }),
     namedRight: ['start', 'name'],
     wire: wires.start,
@@ -125,7 +125,7 @@ export const operations = [
   defineOperation({
     ...change,
     audit: ['name'],
-    summary: 'start many runs, apart from those whose ids the job knows',
+    summary: 'start many runs, and skip those whose ids already exist',
     input: fields({
       name,
       runs: required('the runs, each as for a single start', list(fields(newRun), { most: startedRunsMax })),

@@ -10,24 +10,36 @@ export const jobFields = fields({
   at: text({ pattern: /^[^:]*$/, expected: "a cron expression such as '0 2 * * *'" }),
   /** The time zone of `at`, such as `Europe/Berlin`. */
   timeZone: text({ usual: 'UTC' }),
-  /** A time of `at` that was missed by more than this is skipped. @defaultValue no limit: one run makes up for all missed times */
+  /**
+   * How late a run scheduled by `at` may be. A run that is overdue by more than this is skipped.
+   * @defaultValue no limit: one run makes up for all missed times
+   */
   lateMsMax: duration({ least: '1s' }),
-  /** Runs of this job at the same time on this node. */
+  /** Maximum number of concurrent runs of this job on this node. */
   concurrency: count({ usual: 8, most: 1000 }),
-  /** Limits how many attempts begin, on all nodes together. @defaultValue no limit */
+  /** Limits the rate at which attempts start, across all nodes. @defaultValue no limit */
   rateLimit: fields({
-    /** The most attempts that begin in any period of the length `per`. */
+    /** Maximum number of attempts that may start within a sliding window of length `per`. */
     runs: count({ required: true }),
-    /** The length of the period. */
+    /** The length of the window. */
     perMs: duration({ usual: '1s', most: '31d' }),
   }),
-  /** How often a run is tried if its handler throws, and the pauses between. @defaultValue one try */
+  /** The retry policy for a run whose handler throws. @defaultValue no retries */
   retry: fields(retry({ attempts: 3, backoff: '1s', backoffMax: '1h', attemptsMax: 1001 }).shape),
-  /** The longest time of one attempt. Then its `signal` is aborted, and it counts as a failed try. @defaultValue no limit */
+  /**
+   * Timeout for one attempt. When it expires, the attempt's `signal` is aborted and the attempt counts as failed.
+   * @defaultValue no limit
+   */
   timeoutMs: duration({ most: '24d' }),
-  /** How often a run is taken over from a lost node before it fails. It protects against input that kills a process. */
+  /**
+   * Maximum number of times that a run is taken over from a lost node before it fails. This protects against input that
+   * crashes the process.
+   */
   takeoversMax: count({ usual: 10, least: 0 }),
-  /** How long the id and the result of an ended run are kept, unless the job reaches its limit of ended runs. */
+  /**
+   * How long the id and result of a finished run are kept. They are deleted earlier if the job reaches its limit of
+   * finished runs.
+   */
   keepMs: duration({ usual: '7d', least: '1s' }),
   /** The older form of `retry`: the tries after the first one. */
   retries: count({ least: 0, most: 1000, isOld: true }),

@@ -8,11 +8,11 @@ const clockTime = String.raw`(?:[01]?\d|2[0-3]):[0-5]\d`;
 export const rolloutResource = fields({
   /** The product whose devices are updated. */
   product: text({ required: true, most: 200, pattern: /^[^/*%]+$/, expected: 'the name of a product' }),
-  /** Only devices that have all these labels, in exactly this spelling. */
+  /** Selects only devices that have all these labels. Names and values must match exactly. */
   labels: map(text({ least: 0, most: 256 }), { most: 20 }),
   /** Only the devices with these ids. */
   devices: list(text({ most: 256 }), { single: true, least: 1, most: 1000 }),
-  /** The name of the firmware among the files of the cluster. */
+  /** The name of the firmware file stored in the cluster. */
   file: text({ required: true, most: 256 }),
   /** The expected SHA-256 hash of the file, in hexadecimal. @defaultValue its hash when the rollout starts */
   sha256: text({ pattern: /^[\da-f]{64}$/i, expected: '64 hexadecimal digits' }),

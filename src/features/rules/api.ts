@@ -177,6 +177,11 @@ export interface RuleExtensions {
   readonly steps?: RuleSteps;
   /** Functions for expressions. */
   readonly functions?: RuleFunctions;
-  /** An event fails if its expressions need more steps without a pause, or 100 times as many with pauses. A limit of 2,000,000 is meant to keep each turn below 100 ms. By default there is no limit, and the rule warns above 2,000,000. */
+  /**
+   * Maximum number of evaluation steps that a rule's expressions may take without yielding to the event loop. An
+   * evaluation that yields may take 100 times as many in total. An event that exceeds either limit fails with
+   * `too-large`. A limit of 2,000,000 is meant to keep each event loop turn below 100 ms. By default there is no limit,
+   * and the rule warns above 2,000,000.
+   */
   readonly expressionStepsMax?: number | undefined;
 }

@@ -111,7 +111,7 @@ export const operations = [
         else throw new ClusterError('not-found', `rule ${name} remembers nothing of ${key}`);
       },
     },
-    differs: 'text, state and events need the `manage` permission',
+    differs: 'the YAML, state and events of the rule need the `manage` permission',
   }),
   defineOperation({
     ...manage,

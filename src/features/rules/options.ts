@@ -150,7 +150,7 @@ export const notifyFields = fields(
      * @defaultValue the key of the rule or else the topic, with the state of an alarm
      */
     key: expression('an expression that gives what is limited separately'),
-    /** Timeout for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
+    /** Timeout for the server. Once a mail has been fully transmitted, the mail server has 10 minutes to confirm it. */
     timeoutMs,
     /** TLS options for the server. If set, mail is sent only over TLS. */
     tls: tlsFields,
@@ -213,7 +213,11 @@ const steps: Field<unknown, unknown, 'optional'> = having(
 export const actionFields = {
   /** A condition. Only events for which it is true pass. */
   where: condition('a condition, such as value.properties.temperature > 30'),
-  /** Passes at most one output per key in this interval. It cannot be used with `alarm`. Without `each`, one node counts in its memory, by `key` or else by topic. */
+  /**
+   * Passes at most one output per key in this interval. It cannot be used with `alarm`. Without `each`, outputs are
+   * throttled by `key`, or by topic if there is no `key`, and the throttle state is kept only in the memory of one
+   * node.
+   */
   everyMs: duration({ expected: 'the least time between two outputs, such as 5s' }),
   /** The value that actions send. Each string in it is an expression. @defaultValue the value of the event, or the aggregates */
   select: value(),
@@ -291,7 +295,7 @@ export const windowFields = fields(
     size: time(windowWhat),
     /** The interval between the ends of consecutive windows. @defaultValue `size` */
     every: time('the time between the ends of two windows, such as 5m'),
-    /** The zone whose days the windows follow. @defaultValue that of the rule */
+    /** The time zone whose day boundaries the windows are aligned to. @defaultValue the rule's `timeZone` */
     timeZone,
     /** A window ends after this number of events. */
     count: count({ expected: 'a number of events, such as 20' }),
@@ -328,7 +332,7 @@ export const totalFields = fields(
     properties: required(
       map(totalResultFields, { expected: 'names with their totals, such as watts: { sum: watts }' }),
     ),
-    /** Each value of this label is a key with totals of its own. @defaultValue one key, `all` */
+    /** Groups the totals by this device label. Each label value becomes a key. @defaultValue one key, `all` */
     byLabel: text({ expected: 'the name of a label, such as site' }),
     /** Values older than this are ignored. @defaultValue no limit */
     maxAge: time('the age up to which a value counts, such as 15m'),
@@ -366,15 +370,20 @@ export const alarmFields = fields(
       most: 1000,
       expected: 'how often raise must be true, such as 3, and at most 1000; count more in a window',
     }),
-    /** The time in which `times` are counted. */
+    /** The period within which `raise` must be true `times` times. */
     within: time('the time in which times are counted, such as 10m'),
     /** Replaces `raise`: raises the alarm after this long without an event. It is a duration or an expression. */
     silent: wait('the time without an event, such as 10m'),
     /** The interval between reminders. */
     repeat: duration({ bare: 'refused', least: '1m', expected: 'the time between two reminders, such as 15m' }),
-    /** With `evaluate`, `null` is a value like any other, and `has(x) && x > 80` is false without `x`. With `unknown`, neither raises or clears the alarm. @defaultValue `unknown` */
+    /**
+     * How conditions treat missing and `null` values. With `evaluate`, `null` is an ordinary value, and
+     * `has(x) && x > 80` is false if `x` is missing. With `unknown`, the result is unknown in both cases, so the alarm
+     * is neither raised nor cleared.
+     * @defaultValue `unknown`
+     */
     ifMissing: choice(['unknown', 'evaluate']),
-    /** A severity, or severities with their conditions. */
+    /** A fixed severity, or an object that maps each severity to the condition under which it applies. */
     severity: either([choice(alarmSeverities), severityFields], { usual: 'warning' }),
   },
   { expected: 'an alarm, such as { raise: value.properties.temperature > 80, for: 30s } or { silent: 10m }' },
@@ -411,7 +420,10 @@ export const ruleFields = fields(
     }),
     /** A cron expression, instead of `from`. */
     at: text({ expected: "a cron expression, such as '0 7 * * 1-5'" }),
-    /** Combines the latest values of the devices of `from`. The other fields then get these totals as reports. */
+    /**
+     * Aggregates the latest values of the devices that match `from`. The rest of the rule receives these totals as
+     * reports.
+     */
     total: totalFields,
     /** The time zone of `at` and `window`. @defaultValue `UTC` */
     timeZone,
@@ -443,7 +455,7 @@ export const ruleFields = fields(
       { expected: 'a list of steps with times, such as [{ after: 15m, to: /page }]' },
     ),
     ...actionFields,
-    /** An expression that returns the key of what is published. @defaultValue `each` */
+    /** An expression that returns the key of the published event. @defaultValue `each` */
     key: expression('an expression that gives a string'),
     /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
     placement: choice(['one', 'spread'], { usual: 'one' }),

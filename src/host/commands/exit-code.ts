@@ -11,7 +11,7 @@ export const exitCodes = {
   unserved: 3,
   /** The time was over. The work may have been done. */
   deadline: 4,
-  /** The node cannot be reached, an address or name is taken, or the cluster refuses for now. */
+  /** The connection, login or permission check failed, a name or address is taken, or the cluster refuses for now. */
   unreachable: 5,
   /** Ctrl-C came before the end. Shells use 128 plus the number of the signal. */
   interrupted: 130,

@@ -187,8 +187,9 @@ export const memberFields = fields({
   /** Up to two additional keys that other nodes may use during a key rotation. */
   acceptedKeys: list(keyField, { most: 2, expected: 'a list of at most 2 keys' }),
   /**
-   * Refuses nodes, edges and commands of releases in which the dialed node proves its key first. With that handshake, anybody who reaches the
-   * port gets a proof to test guesses against. Set it when all of them are updated.
+   * Refuses nodes, edges and CLI commands that use the handshake of older releases, in which the dialed node proves its
+   * key first. That handshake gives anyone who can reach the port a proof against which to test guessed keys. Enable
+   * this option once all of them are upgraded.
    */
   refuseOldHandshake: boolean({
     usual: false,
@@ -230,11 +231,16 @@ export const processFields = fields({
     if (metadata.length <= memberMetadataBytesMax) return metadata;
     throw new Error(`give at most ${memberMetadataBytesMax} bytes, not ${metadata.length}`);
   }),
-  /** The number of other nodes above which this node prints a warning. It has a link to each of them, and each link costs memory and CPU time. */
+  /**
+   * The node logs a warning when it has more peers than this. It keeps a link to each peer, and each link costs memory
+   * and CPU time.
+   */
   linksMax: count({ usual: 200, most: 10_000 }),
   /**
-   * Time that the process stays awake after it sent something over a link, in `us` or `ms`, up to `10ms`. Where few calls run at once, `500us`
-   * gives several times more calls. The process then uses up to one core, so do not set it where all cores are busy. @defaultValue `0us`
+   * How long the process stays awake after sending over a link, in `us` or `ms`, up to `10ms`. With few concurrent
+   * calls, `500us` can raise the call rate. The process then uses up to one core, so do not set it if all cores are
+   * busy.
+   * @defaultValue `0us`
    */
   awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
@@ -242,25 +248,30 @@ export const processFields = fields({
   /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
   /**
-   * Time without an item after which `stop()` ends a streaming call that has no deadline. Set it to the value of
-   * `drain` if an export may pause for longer.
+   * During `stop()`, a streaming call without a deadline is ended once it has been idle for this long. Set it to the
+   * value of `drain` if an export may pause for longer.
    * @defaultValue `3s`, at most half of `drain`
    */
   drainIdleMs: duration({ least: 0, most: '10m' }),
   /**
-   * With `handlers-first`, the functions of `onStop` run when the handlers have ended, so they can close what those use. With `modules-first`,
-   * they run while events and calls of other nodes still arrive, so they can wait for one. @defaultValue `handlers-first`
+   * When `onStop` hooks run. With `handlers-first`, they run after the handlers have finished, so they can close
+   * resources that the handlers use. With `modules-first`, they run while events and calls from other nodes still
+   * arrive, so they can wait for one.
+   * @defaultValue `handlers-first`
    */
   stopOrder: choice(['handlers-first', 'modules-first']),
   /**
-   * Refuses and then closes the connections of the largest logins while the measured heap grows above 85 % of its
-   * limit. Set it to `false` if your own code uses that much of the heap. Quotas and the estimates of the heap guard
-   * still apply.
+   * While measured heap usage grows above 85 % of the heap limit, the node refuses and then closes connections of the
+   * logins that use the most memory. Set it to `false` if your own code uses that much of the heap. Quotas and the
+   * estimates of the heap guard still apply.
    */
   closeNearHeapLimit: boolean({ usual: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
   exposeStacks: boolean({ usual: false }),
-  /** For tests: converts instances of classes and refuses values as if they were sent to another node, even in calls, events and requests inside this node. */
+  /**
+   * For tests: treats the values of local calls, events and requests as if they were sent to another node. Class
+   * instances are converted, and values that cannot be sent are refused.
+   */
   checkValues: boolean({ usual: false }),
   /**
    * Propagates `meta`, deadline, cancellation and trace from each handler to what it sends; see `node.context`. On Node
@@ -277,11 +288,13 @@ export const processFields = fields({
   /** How the event bus behaves: hooks, checks of values, limits for each peer. */
   bus: busFields,
   /**
-   * `false` disables code generation at run time, which makes encoding several times slower. A process that forbids
-   * generating code from strings is detected automatically.
+   * `false` disables code generation at run time, which slows down encoding. The node detects automatically if the
+   * process forbids code generation from strings.
    */
   codeGeneration: boolean({ usual: true }),
-  /** Compiles an encoder for each common shape of event. `false` saves memory, costs speed and helps to find a fault. */
+  /**
+   * Compiles an encoder for each common event shape. `false` is slower, but saves memory and can help with debugging.
+   */
   compiledShapes: boolean({ usual: true }),
   /**
    * Receives the node's log output: `new JsonLogger()`, a pino, winston or NestJS logger, or any object with `error`,

@@ -45,9 +45,10 @@ export const nodeFields = fields({
     about: 'keep all data on 1, 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
   }),
   /**
-   * With `copies`, the longest time that the report of a slow sender waits for others, so that they share their calls and fsyncs. It delays the
-   * acknowledgement, and streams, rules and bridges, but no live subscriber. Lower it for devices on batteries, at the cost of CPU time; `0` turns
-   * it off. Use the same value on all nodes.
+   * With `copies`: maximum time that a report from an infrequent sender is held, so that it can be batched with others
+   * and share their calls and fsyncs. This delays the acknowledgement and the delivery to streams, rules and bridges.
+   * Live subscribers are not delayed. Lower it for battery-powered devices, at the cost of CPU time; `0` disables it.
+   * Use the same value on all nodes.
    */
   lingerMaxMs: duration({ usual: '200ms', least: 0, most: '1s' }),
   /**
@@ -69,9 +70,9 @@ export const nodeFields = fields({
     about: 'let RSocket clients log in with the password or a token of an account',
   }),
   /**
-   * Keeps a restored copy from acting on the systems of its original. Bridges and receivers keep their messages, the
-   * HTTP requests and mails of rules fail, and the brokers and listeners among the resources do not start. Set it on
-   * all nodes.
+   * Prevents a cluster restored from a backup from acting on the external systems of the original cluster. Bridges and
+   * receivers hold their messages, HTTP requests and mail from rules fail, and broker and listener resources do not
+   * start. Set it on all nodes.
    * @defaultValue false
    */
   isolated: boolean({
@@ -89,7 +90,7 @@ export const nodeFields = fields({
    * `RegistryProvider` is another store. @defaultValue the voters that other members announce
    */
   registry: registryField,
-  /** What applied documents may use on this node. */
+  /** The code, extensions and limits that apply to resource documents on this node. */
   resources: resourceFields,
   /**
    * Maximum bandwidth for moving keys to other nodes, in bytes per second. A quarter of the network's bandwidth is a

@@ -8,15 +8,23 @@ const isObject = (value: unknown): boolean => typeof value === 'object';
 /** The option `resources` of a node. */
 export const resourceFields = fields(
   {
-    /** The node runs the JavaScript of a document only if its sender had this key. @defaultValue no code runs */
+    /**
+     * The key that authorizes JavaScript in applied documents. The node runs only code that was signed with this key.
+     * @defaultValue no code runs
+     */
     codeKey: secret({ least: 16, variable: 'SCALEBUS_CODE_KEY' }),
     /** Steps for rules. @defaultValue only the built-in steps */
     steps: code<RuleSteps>('an object', isObject),
     /** Functions for the expressions of rules. @defaultValue only the built-in functions */
     functions: code<RuleFunctions>('an object', isObject),
-    /** An event fails if the expressions of a rule need more steps without a pause, or 100 times as many with pauses. A limit of 2,000,000 is meant to keep each turn below 100 ms. @defaultValue no limit, and a warning above 2,000,000 */
+    /**
+     * Maximum number of evaluation steps that a rule's expressions may take without yielding to the event loop. An
+     * evaluation that yields may take 100 times as many in total. An event that exceeds either limit fails with
+     * `too-large`. A limit of 2,000,000 is meant to keep each event loop turn below 100 ms.
+     * @defaultValue no limit, and a warning above 2,000,000
+     */
     expressionStepsMax: count({ least: 100_000, variable: 'SCALEBUS_EXPRESSION_STEPS_MAX' }),
-    /** The protocol of gateways whose document names none. @defaultValue JSON */
+    /** The device protocol for gateways whose document does not specify one. @defaultValue JSON */
     protocol: code<DeviceProtocol>('an object', isObject),
   },
   { usual: {} },

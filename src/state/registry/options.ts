@@ -39,8 +39,9 @@ const provider = withMethods<RegistryProvider>('a back end with connect', ['conn
 export const registryFields = fields(
   {
     /**
-     * The addresses of the 1, 3 or 5 first voters, as `host:port`. A node with one of these addresses is a voter and needs `data`. `self` makes
-     * this node the only voter. @defaultValue the voters that other members announce
+     * The addresses of the 1, 3 or 5 initial voters, as `host:port`. A node with one of these addresses is a voter and
+     * needs `data`. `self` makes this node the only voter.
+     * @defaultValue the voters that other members announce
      */
     voters: either([choice(['self']), voterList], {
       usual: [],
@@ -61,7 +62,11 @@ export const registryFields = fields(
     onLost: choice(['stop', 'wait'], { usual: 'wait' }),
     /** What `start()` does if the registry does not answer: it resolves, it waits, or it rejects after `timeout`. */
     onUnreachable: choice(['continue', 'wait', 'fail'], { usual: 'continue' }),
-    /** Lists this node in the directory as an instance of this service, with its tags as facts. @defaultValue it is not listed */
+    /**
+     * Registers this node in the service directory as an instance of this service, with the node's tags as its metadata
+     * (`facts`).
+     * @defaultValue not registered
+     */
     register: text({ expected: "the name of a service, such as 'worker'" }),
     /** Lets the only voter start with the readable part of damaged data. Confirmed writes may be lost. */
     acceptDamage: boolean({ usual: false }),

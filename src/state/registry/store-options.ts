@@ -36,8 +36,8 @@ function withPemTexts(tls: unknown): unknown {
 
 const etcdFields = fields({
   /**
-   * `host:port` of each server, as an array or a comma-separated string. A path at the end, as in `a:2181,b:2181/apps`,
-   * comes before the namespace.
+   * `host:port` of each server, as an array or a comma-separated string. A trailing path, as in `a:PORT,b:PORT/apps`,
+   * is prepended to the namespace.
    */
   servers: either([text(), list(text())], { required: true, expected: 'host:port of each server' }),
   /** All keys are stored below this path. @defaultValue `scalebus` */
@@ -47,7 +47,7 @@ const etcdFields = fields({
 
 const zookeeperFields = fields({
   ...etcdFields.shape,
-  /** The largest request. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
+  /** Maximum request size. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
   requestBytesMax: size({ least: 10_000, most: 60_000_000 }),
 });
 

@@ -56,7 +56,7 @@ const view = { right: ['view', 'resources'] } as const;
 const change = { right: ['manage', 'resources'], recorded: { isCommit: true } } as const;
 const filter = optional('kind, or kind/name');
 const documents = fields({ text: required('YAML with one or more documents') });
-const aboutFiles = ['-f, --file <PATH>', 'YAML file, or a folder of them; can be repeated'] as const;
+const aboutFiles = ['-f, --file <PATH>', 'YAML file or directory; can be repeated'] as const;
 const files = flag(...aboutFiles, having(list(anyText), { required: true }));
 const commitFlags = {
   yes: flag(
@@ -99,7 +99,7 @@ export const operations = [
       show: showCommit,
     },
     commands: ['account add'],
-    differs: 'only text: no attached files, and so no code',
+    differs: 'accepts only YAML, without attached files or code',
   }),
   defineOperation({
     summary: 'check documents and show what apply would change',

@@ -62,13 +62,14 @@ export const streamFields = fields({
   /** Retention limits. The oldest records are deleted first. @defaultValue the stream grows until the disk is nearly full */
   retention: retentionFields,
   /**
-   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and readers get a
-   * gap; `refuse` makes `append` reject with `disk-full`. A strict stream deletes nothing for a full disk.
+   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and
+   * readers get a gap; `refuse` makes `append` reject with `disk-full`. A strict stream never deletes records to free
+   * disk space.
    */
   whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
   /**
-   * What a receipt of `append` means. `always`: the record survives a power failure. `interval`: a power failure loses at most the last
-   * second. `never`: the record survives the end of the process.
+   * The durability that a receipt from `append` guarantees. `always`: the record survives a power failure. `interval`:
+   * a power failure loses at most the last second. `never`: the record survives the end of the process.
    */
   sync: choice(['always', 'interval', 'never'], { usual: 'always' }),
   /**

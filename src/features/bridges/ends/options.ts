@@ -68,7 +68,10 @@ export const mqttFields = fields({
   keepalive: duration({ usual: '30s', bare: 's', least: 0, most: '65535s' }),
   /** MQTT: maximum number of unacknowledged messages. */
   maxInflight: count({ usual: 1000, most: 65_000 }),
-  /** MQTT 3: asks the server not to send the bridge's own messages back. @defaultValue true, if it has both directions */
+  /**
+   * MQTT 3: asks the server not to send the bridge's own messages back.
+   * @defaultValue true if the bridge both forwards and subscribes
+   */
   noLocalV4: boolean(),
   /** MQTT 5: properties of the connection. */
   connProperties,
@@ -78,9 +81,9 @@ export const mqttFields = fields({
 
 /** What an item of `forwards` has in an MQTT bridge. */
 export const mqttRouteFields = fields({
-  /** MQTT: the quality of service. 2 counts as 1. */
+  /** MQTT: the QoS level. 2 is treated as 1. */
   qos,
-  /** MQTT: sets the retain flag. With 2, a message keeps its own. @defaultValue 2 */
+  /** MQTT: sets or clears the retain flag. With 2, each message keeps its original flag. @defaultValue 2 */
   retain: either([boolean(), choice([2])], { expected: 'true, false or 2' }),
 });
 
@@ -160,7 +163,11 @@ export const ndjsonFields = fields({
 
 /** What an item of `forwards` has with `format: elasticsearch`. */
 export const elasticsearchFields = fields({
-  /** HTTP with `elasticsearch`: a template for the id of the document, which is then replaced. @defaultValue the id of the message */
+  /**
+   * HTTP with `elasticsearch`: a template for the document id. If it is set, an existing document with that id is
+   * replaced.
+   * @defaultValue the id of the message
+   */
   documentId: template,
 });
 
@@ -215,11 +222,15 @@ export const rowFields = fields({
   each,
   /** SQL: the columns that identify a row to replace. @defaultValue rows are only added */
   upsert: texts,
-  /** SQL: `upsert` keeps a row that is newer in this column. With `false` it replaces every row. @defaultValue `history.time`, or else `timeColumn` */
+  /**
+   * SQL: the time column that `upsert` compares, so that it does not overwrite a newer row. With `false`, it always
+   * overwrites.
+   * @defaultValue `history.time`, or else `timeColumn`
+   */
   upsertTime: either([choice([false]), anyText], { expected: 'the name of a column, or false' }),
   /** SQL: creates the table if it is missing: `true`, or the type of each column. @defaultValue false */
   createTable: either([boolean(), map(columnType)], { expected: 'true, or the type of each column' }),
-  /** SQL: lets the history of devices read this table. */
+  /** SQL: makes this table readable as device history. */
   history,
 });
 
@@ -282,11 +293,14 @@ export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...readin
 export const rocketmqClassicForwardFields = fields({
   ...rocketmqForwardFields.shape,
   /**
-   * RocketMQ via name servers: the names of the brokers that share the keys.
+   * RocketMQ via name servers: the names of the brokers across which keys are distributed.
    * @defaultValue those of an ordered topic, or all that were seen
    */
   brokers: texts,
-  /** RocketMQ via name servers: a key waits while its broker is down. With `false` it moves to another one. */
+  /**
+   * RocketMQ via name servers: the messages of a key wait while its broker is down. With `false`, they go to another
+   * broker.
+   */
   ordered: boolean({ usual: true }),
 });
 

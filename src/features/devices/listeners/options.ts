@@ -27,17 +27,23 @@ export const listenerLimits = fields({
    * connection can be closed to make room.
    */
   clientsMax: count({ usual: 20_000 }),
-  /** Largest frame, datagram or body. A slow sender can occupy twice that memory. An MQTT client takes 4MiB by default. */
+  /**
+   * Maximum size of a frame, datagram or body. A slow sender can occupy twice that memory. For a listener that is an
+   * MQTT client, the default is 4MiB.
+   */
   messageBytesMax: size({ usual: '64KiB', most: deviceFrameBytesMax }),
   /** Maximum buffer size per client, in each direction. */
   bufferedBytesMax: size({ usual: '256KiB' }),
   /** Timeout for an outgoing connection, a TLS handshake or the `authenticate` hook. */
   connectTimeoutMs: duration({ usual: '10s' }),
-  /** Time that a new connection has for its first readable message, and an HTTP client for each request. */
+  /** Timeout for the first readable message on a new connection. For HTTP, it applies to each request. */
   firstMessageMs: duration({ usual: '1m' }),
   /** A connection ends after this time without a readable message. */
   idleMs: duration({ usual: '10m' }),
-  /** A device without a connection is online for this time after each message. An MQTT client has no limit by default. */
+  /**
+   * How long a device without a connection is considered online after each message. For a listener that is an MQTT
+   * client, the default is no limit.
+   */
   onlineForMs: duration({ usual: '10m' }),
   /** How long an HTTP long poll waits for a command. */
   pollMs: duration({ usual: '30s' }),
@@ -54,7 +60,11 @@ export const commonFields = fields({
 const server = {
   /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 picks any free port. */
   listen: text(),
-  /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password without a user. `certificate` takes the device that the client's certificate names. */
+  /**
+   * How clients authenticate. `directory` expects `product/id` and the device's password. `tokens` also accepts the
+   * device's `accessToken` as a password without a user name. `certificate` identifies the device by its client
+   * certificate.
+   */
   authenticate: either([choice(['directory', 'tokens', 'certificate']), callback<Authenticate>()], {
     expected: "'certificate', 'directory', 'tokens' or a function",
   }),
@@ -140,7 +150,10 @@ export const transportShapes = {
   modems: {
     ...connected,
     ...modbusOverTcp,
-    /** Modbus with `listen`: the `units` of each modem, by the first bytes that it sends: a string, or `hex:` with digits. */
+    /**
+     * Modbus with `listen`: maps the first bytes that each modem sends to its `units`. Write the bytes as a string, or
+     * as `hex:` followed by hexadecimal digits.
+     */
     modems: map(modbusFields.shape.units, {
       expected: "greetings with their units, such as { dtu1: { 1: 'meter/m1' } }",
     }),

@@ -105,9 +105,13 @@ export const productFields = fields({
   timeField: text(),
   /** The time zone for `timeField` values that specify none, such as `Europe/Berlin`. @defaultValue `UTC` */
   timeZone: converted(text(), checkZone),
-  /** A reply with `"more": true` is a part, and its command waits for the rest. With `false`, the first reply ends the command. @defaultValue `true` */
+  /**
+   * Enables multi-part replies: after a reply with `"more": true`, the command waits for the remaining parts. With
+   * `false`, the first reply completes the command.
+   * @defaultValue `true`
+   */
   replyParts: boolean(),
-  /** Its devices may log in with the MD5 signature of JetLinks. */
+  /** Allows the product's devices to log in with the MD5 signature of JetLinks. */
   login: choice(['jetlinks']),
   /**
    * The client ids that its devices may use when they log in at a broker. `{device}` is the id of the device, and `*`

@@ -8,7 +8,7 @@ export const topicFields = fields({
   topic: text({ required: true, expected: "a topic in quotes, such as 'tele/{device}/STATE'" }),
   /** A condition for this entry. */
   where: expression,
-  /** Replaces the bytes for the fields below, as in `fromBase64(value.data)`. */
+  /** Replaces the payload that the fields below read, as in `fromBase64(value.data)`. */
   payload: expression,
   /** An array of up to 1,000 items. The fields below run for each `item`. */
   each: expression,
@@ -22,20 +22,27 @@ export const topicFields = fields({
   online: expression,
   /** An object of properties. `null` reports nothing. */
   report: expression,
-  /** `true` if the objects of the report have only the fields that have changed. The latest values keep the others. */
+  /** `true` if objects in the report contain only the changed fields. Their other fields keep their latest values. */
   partial: expression,
   /** The name of an event. */
   event: expression,
   /** The data of the event. @defaultValue `value` */
   data: expression,
-  /** A value, such as a counter. The event counts only if it differs from that in the last message of this topic and device. */
+  /**
+   * A value that detects repeated events, such as a counter. The event is emitted only if the value differs from that
+   * of the previous message with the same topic and device.
+   */
   changed: expression,
   /**
    * `true` if the message repeats known state. Like a retained message, it neither counts as device activity nor
    * produces an event.
    */
   retained: expression,
-  /** The id of the command that this message answers, or `next` for a device that sends no ids. Commands then go out one at a time, and the next such message counts as the answer, even if a button caused it. */
+  /**
+   * The id of the command that this message answers, or `next` for a device that sends no ids. With `next`, commands
+   * are sent one at a time, and the next matching message is taken as the reply, even if something else, such as a
+   * button press, caused it.
+   */
   reply: expression,
   /** The result of the command. @defaultValue `value` */
   output: expression,
@@ -75,6 +82,9 @@ export const profileFields = fields({
   commands: list(profileCommandFields, { single: true }),
   /** An older name of `commands`, which may stand beside it. */
   command: list(profileCommandFields, { single: true, isOld: true }),
-  /** Further filters that a gateway without a broker grants. At a broker, their topics may belong to any device of the product. */
+  /**
+   * Additional topic filters that devices may subscribe to on a gateway without a broker. On a broker, matching topics
+   * may belong to any device of the product.
+   */
   ignore: list(text(), { single: true }),
 });

@@ -13,6 +13,6 @@ export const provisioningFields = fields({
   key: text(),
   /** The previous secret, which stays valid until `oldSecretUntil`. */
   oldSecret: secret({ least: productSecretLengthMin }),
-  /** A time with its zone, such as `2030-01-31T12:00:00Z`. */
+  /** When `oldSecret` expires: a timestamp with a time zone, such as `2030-01-31T12:00:00Z`. */
   oldSecretUntil: text(),
 });

@@ -23,7 +23,10 @@ const devicesMax = 1_000_000;
 
 /** The options that are also flags of `scalebus simulate`. */
 export const simulationFlags = fields({
-  /** `mqtt://HOST:PORT` or `mqtts://HOST:PORT`. The devices take several in turn, and try the next one after a failure. */
+  /**
+   * `mqtt://HOST:PORT` or `mqtts://HOST:PORT`. With several brokers, devices are distributed round-robin, and try the
+   * next broker after a failure.
+   */
   brokers: flag(
     '--broker <URL>',
     'mqtt://HOST:PORT or mqtts://HOST:PORT, by default port 1883 of this machine; can be repeated',
@@ -39,7 +42,7 @@ export const simulationFlags = fields({
   everyMs: flag('--every <TIME>', 'interval between reports of a device', duration({ usual: '10s' })),
   /** The interval between events of a device, if the model has events. */
   eventEveryMs: flag('--event-every <TIME>', 'interval between events of a device', duration({ usual: '10m' })),
-  /** The quality of service of regular reports and events. All other messages have 1. */
+  /** The QoS level of regular reports and events. All other messages use QoS 1. */
   qos: flag('--qos <N>', 'quality of service of regular reports and events', choice([0, 1], { usual: 0 })),
   /** Maximum number of new connections per second, also after a failure. */
   rate: flag('--rate <N>', 'maximum number of new connections per second', count({ usual: 500 })),
@@ -85,7 +88,7 @@ export const simulationFields = fields({
   devices: list(text(), { least: 1, most: devicesMax }),
   /** The password of all devices, or a function that returns it for an id. The user is `product/id`. */
   password: either([secret(), callback<(id: string) => string | undefined>()], { expected: 'a string or a function' }),
-  /** A device without a password gets one with this secret of its product. */
+  /** The product's provisioning secret, which a device without a password uses to obtain one. */
   productSecret: secret(),
   /** TLS options for `mqtts` and HTTPS downloads. */
   tls: clientTls,

@@ -35,7 +35,7 @@ export const databaseFields = fields({
   server: lateSecret({ required: true }),
   /** The user name for the server. */
   username: lateSecret(),
-  /** The password. Without a user it is a token of InfluxDB. */
+  /** The password. For InfluxDB without `username`, it is the API token. */
   password: lateSecret(),
   /** `true` to enable TLS, or TLS options. @defaultValue determined by the URL */
   tls: either([boolean(), tlsFields]),

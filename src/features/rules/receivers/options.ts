@@ -86,11 +86,14 @@ export const receiverResource = fields({
     }),
     { single: true, most: 50 },
   ),
-  /** How long the first change waits for others, which go into the same message. */
+  /** How long to wait after the first alarm change, so that further changes are grouped into the same message. */
   groupWaitMs: duration({ usual: '10s', least: 0, most: '1h' }),
-  /** Minimum interval between messages about alarms. A new critical alarm does not wait for it after a less urgent message. */
+  /**
+   * Minimum interval between messages about alarms. A new critical alarm bypasses it if the previous message was less
+   * urgent.
+   */
   groupIntervalMs: duration({ usual: '1m', least: '6s', most: '1d' }),
-  /** Timeout for the server. A mail server that has the whole mail gets 10 minutes to confirm it. */
+  /** Timeout for the server. Once a mail has been fully transmitted, the mail server has 10 minutes to confirm it. */
   timeoutMs: duration({ usual: '10s', most: '25s' }),
   /** TLS options for the server. If set, mail is sent only over TLS. */
   tls: fields({

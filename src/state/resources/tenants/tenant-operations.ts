@@ -24,7 +24,7 @@ export const tenantOperations = [
   }),
   defineOperation({
     ...view,
-    summary: 'count all that a tenant has, also one that was deleted',
+    summary: 'count everything that a tenant owns, even if the tenant was deleted',
     input: fields({ name }),
     wire: wires.info,
     http: 'GET /api/tenants/info',
@@ -58,7 +58,7 @@ export const tenantOperations = [
   }),
   defineOperation({
     ...change,
-    summary: 'let apply add a deleted tenant again, with the data that it has left',
+    summary: 'allow a deleted tenant to be applied again, with its remaining data',
     input: fields({ name }),
     wire: wires.restore,
     http: 'POST /api/tenants/restore',

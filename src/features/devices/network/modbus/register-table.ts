@@ -28,9 +28,9 @@ export const registerFields = fields({
   offset: number({ least: -1e15, most: 1e15 }),
   /** Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a string. */
   notAvailable: list(either([number(), text()]), { single: true }),
-  /** Only this bit of one register, as a boolean. */
+  /** Selects a single bit of one register, as a boolean. */
   bit: count({ least: 0, most: 15 }),
-  /** The command `write` may change it. @defaultValue false */
+  /** Allows the `write` command to change the value. @defaultValue false */
   write: boolean(),
   /** The function code for writes: 6 or 16 for a register, 5 or 15 for a coil. @defaultValue 5 or 6; 16 for several registers */
   function: choice([5, 6, 15, 16]),
