@@ -15,6 +15,7 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
+import { until } from '../harness/clock.js';
 import { LongestTurn } from '../harness/longest-turn.js';
 import type { ProgramGoal } from '../harness/program-lines.js';
 
@@ -76,6 +77,11 @@ function start(name: string, ...words: readonly string[]): ChildProcess {
   return fork(import.meta.filename, [name, ...words, ...(isSmoke ? ['--smoke'] : [])]);
 }
 
+/** A smoke run checks results, not times. On a busy machine, its short phase can end before a sender has even connected. */
+async function extendSmokePhase(what: string, hasArrived: () => boolean): Promise<void> {
+  if (isSmoke) await until(what, hasArrived);
+}
+
 async function startBroker(node: ClusterNode, qos: 0 | 1): Promise<string> {
   const broker = createMqttBroker(node, {
     listen: '127.0.0.1:0',
@@ -100,6 +106,7 @@ async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
     flooded = 0;
     const [p99Ms] = await once(quiet, 'message');
     samples.push({ name, p99Ms: Number(p99Ms), floodPerSecond: (flooded * 1000) / phaseMs });
+    if (loud !== undefined) await extendSmokePhase('the flood', () => flooded > 0);
     assert.equal(flooded > 0, loud !== undefined);
     loud?.kill();
     // What the flood has left in the sockets must not reach the next case.
@@ -149,6 +156,7 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
     outputs = 0;
     await once(quiet, 'message');
     const [p99Ms] = await once(quiet, 'message');
+    if (loud !== undefined) await extendSmokePhase(`an output of ${name}`, () => outputs > 0);
     const [own, others] = [takeTurns(), await askTurns(other)];
     const turns = { turnMs: Math.max(own.turnMs, others.turnMs), turnCpuMs: Math.max(own.turnCpuMs, others.turnCpuMs) };
     assert.equal(outputs > 0, loud !== undefined);
@@ -341,6 +349,7 @@ async function probe(): Promise<void> {
   delays.length = 0;
   process.send?.('measures');
   await pause(phaseMs);
+  await extendSmokePhase('a message of the probe', () => delays.length > 0);
   clearInterval(timer);
   assert.notEqual(delays.length, 0);
   process.send?.(delays.toSorted((left, right) => left - right)[Math.floor(delays.length * 0.99)] ?? 0);
