@@ -226,6 +226,8 @@ describe('a bridge to mosquitto', function () {
       await assert.rejects(here.client.publishAsync('a/too/large', Buffer.alloc(6000), { qos: 1 }));
       await here.client.publishAsync('a/b', 'up', { qos: 1 });
       assert.equal((await node.bridges.info('up')).counters.delivered, 1);
+      // With version 4, each further attempt at the large message breaks the connection, and the server then repeats what is unacknowledged.
+      await untilEmpty(node, 'backup');
       await node.bridges.pause('up');
       await there.client.publishAsync('site/a/b', 'down', { qos: 1 });
       await node.bridges.resume('up');
