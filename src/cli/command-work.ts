@@ -39,7 +39,10 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
   const openConsole = (signal = terminal.signal): ReturnType<typeof openClient> => {
     const login = findLogin(terminal.env, flags.node, undefined);
     if (login !== undefined) return openClient(login, { env: terminal.env, signal });
-    throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
+    throw new ClusterError(
+      'invalid-options',
+      'this command needs a login, not the cluster key: use scalebus login, and leave --node and SCALEBUS_NODE unset or set them to the URL of the console',
+    );
   };
   const work: NodeWork = {
     terminal,

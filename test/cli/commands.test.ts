@@ -56,6 +56,7 @@ describe('command line', () => {
     [['members', '--colour'], /unknown option '--colour'/],
     [['members', '--node'], /argument missing/],
     [['members', '--node', 'tcp://x'], /--node is "tcp:\/\/x"; expected HOST:PORT/],
+    [['token', 'ls', '--node', '127.0.0.1:7700'], /use scalebus login, and leave --node and SCALEBUS_NODE unset/],
     [['sub', '/a', '--count', '0'], /--count is "0"; expected an integer above 0/],
     [['call', 's', 'm', '--timeout', 'soon'], /--timeout is "soon"/],
     [['tap', '/a', '--sample', '2'], /--sample is "2"; expected a number above 0, up to 1/],
