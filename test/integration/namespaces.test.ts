@@ -14,7 +14,7 @@ const together: WireOrder['groups'] = [[1, 2, 3, 4, 5]];
 
 /** `npm run test:namespaces`; it takes two and a half minutes, so `npm test` leaves it out. */
 describe('five nodes in network namespaces', function namespaces() {
-  this.timeout(300_000);
+  this.timeout(480_000);
   let wire: Wire | undefined;
 
   before(function allowed() {
@@ -29,6 +29,8 @@ describe('five nodes in network namespaces', function namespaces() {
   it('hold through loss and delay, see a cut of a minute, and have one view within fifteen seconds of its end', async () => {
     wire = new Wire();
     wire.set({ ...bad, groups: together });
+    // Each process compiles the source first, which can take over a minute on a busy machine.
+    await eventually('five nodes to start', () => wire?.startedCount === names.length, 180_000);
     await eventually('five nodes to come together', () => wire?.agrees(names) === true, 60_000);
     const startedAt = Date.now();
     await reach(startedAt + 30_000);
@@ -100,6 +102,10 @@ class Wire {
     const program = [process.execPath, '--import', 'tsx', hub];
     this.#hub = spawn('unshare', [...unshare, ...program], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
     this.#hub.on('message', (report: HubReport) => this.#take(report));
+  }
+
+  get startedCount(): number {
+    return this.#epochs.size;
   }
 
   set(order: WireOrder): void {
