@@ -14,14 +14,17 @@ import {
   recordedReleases,
   releasesWithCopies,
   releasesWithPartitions,
+  releasesWithUndo,
   selectBuilds,
   todayFolder,
 } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { checkFleet, writeFleet } from './fleet-data.js';
+import { checkJobStream, writeJobStream } from './job-stream-data.js';
 import { definitions, drawVoterPort, Plant, readValues } from './plant.js';
 import { loadPackage, loadSources, type Product } from './product.js';
 import { ServiceData } from './service-data.js';
+import { checkRollback, discardingResourceCount, writeDiscardedData } from './undo-data.js';
 
 /** The key of an account. It looks like a placeholder, but 23bcc59 took it as it is. Later releases need `$${` for that. */
 const literalKey = '${ADMIN_PASSWORD}';
@@ -33,6 +36,7 @@ for (const release of selectBuilds(recordedReleases)) {
   describe(`data folders of ${release}`, function dataFolders() {
     this.timeout(300_000);
     const voterPort = releasesWithCopies.includes(release) ? drawVoterPort() : undefined;
+    const hasUndo = releasesWithUndo.includes(release);
     let folder: string | undefined;
     let written: Written;
     let services: ServiceData | undefined;
@@ -45,7 +49,7 @@ for (const release of selectBuilds(recordedReleases)) {
       old = await loadPackage(buildRelease(release));
       if (releasesWithPartitions.includes(release)) services = await ServiceData.start();
       const key = release === earlyRelease ? literalKey : `$${literalKey}`;
-      written = await writeEverything(old, folder, { key, voterPort, services });
+      written = await writeEverything(old, folder, { key, voterPort, services, hasUndo });
       today = await loadSources(todayFolder);
     });
     after(() => {
@@ -101,7 +105,9 @@ for (const release of selectBuilds(recordedReleases)) {
           );
           assert.equal(
             new Set(states.map(({ id }) => id)).size,
-            (written.fleet === undefined ? 13 : 14) + (services?.resourceCount ?? 0),
+            (written.fleet === undefined ? 13 : 14) +
+              (services?.resourceCount ?? 0) +
+              (hasUndo ? discardingResourceCount : 0),
           );
           assert.deepEqual(await plant.apply(plant.b), []);
           assert.deepEqual(plant.limits.at(-1), { ordersMax: 20, snake_case: 'kept', after: '30s' });
@@ -223,6 +229,13 @@ for (const release of selectBuilds(recordedReleases)) {
           };
           assert.deepEqual([await login(literalKey), await login(variable)], [200, 401]);
         });
+
+        if (hasUndo) {
+          it('have the runs of a job in its stream', () => checkJobStream(plant.b, written.runs ?? assert.fail()));
+          // This comes last, because it changes the resources.
+          it('have the discarded data that a rollback restores', () =>
+            checkRollback(plant.b, written.undoRevision ?? assert.fail()));
+        }
       });
     }
 
@@ -267,10 +280,11 @@ interface Variant {
   readonly key: string;
   readonly voterPort: number | undefined;
   readonly services: ServiceData | undefined;
+  readonly hasUndo: boolean;
 }
 
 /** Leaves the folders `stopped`, `backup` and `running`, and returns what the old release itself says about their content. */
-async function writeEverything(old: Product, folder: string, { key, voterPort, services }: Variant) {
+async function writeEverything(old: Product, folder: string, { key, voterPort, services, hasUndo }: Variant) {
   const plant = new Plant(old, old, join(folder, 'stopped'), voterPort);
   try {
     await plant.start();
@@ -285,6 +299,8 @@ async function writeEverything(old: Product, folder: string, { key, voterPort, s
     await a.bridges.pause('cloud');
     for (const value of ['one', 'two']) await a.bridges.send('cloud', '/cloud/up', value);
     const fleet = voterPort === undefined ? undefined : await writeFleet(plant);
+    const runs = hasUndo ? await writeJobStream(b) : undefined;
+    const undoRevision = hasUndo ? await writeDiscardedData(b) : undefined;
     const revision = (await services?.write(plant, old)) ?? fleet?.revision ?? 2;
     const resources = await describeResources(a);
     const written = {
@@ -292,6 +308,8 @@ async function writeEverything(old: Product, folder: string, { key, voterPort, s
       resources,
       revision,
       fleet,
+      runs,
+      undoRevision,
       streams: await describeStreams(a),
       ...parts,
     };

@@ -14,16 +14,16 @@ import { assertNoLoss } from './record-file.js';
 const handles = ['ClusterNode', 'HostNode', 'HostParts', 'NodeParts'];
 
 const accepted = [
-  // The type of `packageVersion` is its text, which each release changes.
-  /^scalebus(?:\/core)?:packageVersion can now be "/,
+  // Up to 0.3.0, the type of `packageVersion` was the version itself, which each release changed.
+  /^scalebus(?:\/core)?:packageVersion can now be string$/,
 ];
 
 /** The files in `programs`, each with the releases that compiled it. The comparison cannot judge generic types, so the compiler does. */
 const programs: Readonly<Record<string, readonly Release[]>> = {
   'generic-calls.ts': ['2ec91f2', '23bcc59', '98126cf8'],
-  'own-links.ts': ['23bcc59', '66c365bb'],
+  'own-links.ts': ['23bcc59', '66c365bb', '5702b6459'],
   'released-views.ts': ['98126cf8'],
-  'schema-calls.ts': ['66c365bb'],
+  'schema-calls.ts': ['66c365bb', '5702b6459'],
 };
 
 function compile(folder: string, names: readonly string[]): readonly string[] {

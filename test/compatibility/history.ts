@@ -10,7 +10,7 @@ export const todayFolder: string = join(import.meta.dirname, '../..');
  * The commits that count as released, the oldest first: their programs go on to run, their data opens, and their nodes join clusters of
  * today. To record a release, add its commit here and run `npx tsx test/compatibility/make-records.ts`.
  */
-export const releases = ['2ec91f2', '23bcc59', '98126cf8', '66c365bb'] as const;
+export const releases = ['2ec91f2', '23bcc59', '98126cf8', '66c365bb', '5702b6459'] as const;
 
 /** The commit of a release. */
 export type Release = (typeof releases)[number];
@@ -26,6 +26,9 @@ export const releasesWithCopies: readonly Release[] = releases.slice(2);
 
 /** The releases since 0.2.0. They have partitions, delayed runs, idempotency keys, receivers, tenants and a stored audit log. */
 export const releasesWithPartitions: readonly Release[] = releases.slice(3);
+
+/** The releases since 0.3.0. They have job streams, the grace period for a rollback, `backup.json` and directory markers. */
+export const releasesWithUndo: readonly Release[] = releases.slice(4);
 
 /** The last release without the option `copies` and the features that came with it. Tests show what they do beside a node that lacks them. */
 export const earlyRelease: Release = '23bcc59';

@@ -6,14 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterNode, JobRun, NodeOptions } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { selectBuilds, todayFolder } from './history.js';
+import { todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { drawVoterPort } from './plant.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
-for (const earlier of selectBuilds(['66c365bb'])) describe(`${earlier} and its jobs in a rolling upgrade`, upgrade);
-
-function upgrade(this: Mocha.Suite): void {
+describe('66c365bb and its jobs in a rolling upgrade', function upgrade() {
   this.timeout(300_000);
   const nodes = new Map<string, ClusterNode>();
   const began: JobRun[] = [];
@@ -116,4 +114,4 @@ function upgrade(this: Mocha.Suite): void {
     assert.notEqual((await node('a').jobs.wait('mail', 'new')).node, 'late');
     assert.equal(attemptsOf('done').length, 1);
   });
-}
+});

@@ -10,6 +10,9 @@ import { PublicTypes } from './read-types.js';
 import { listYamlResults, type Reader, readYamlFiles, type YamlFile } from './read-yaml.js';
 import { type Facts, recordHeading, recordPath, writeFacts } from './record-file.js';
 
+/** The fence of a block says if it shows only a part of a file, or a file of another program. */
+const wholeYamlBlocks = /(?<=^```yaml(?! part| foreign).*\n)[^]*?(?=^```)/gm;
+
 for (const release of recordedReleases) {
   // This record is written last, so a run that has failed goes on.
   if (existsSync(recordPath(release, 'yaml-results.txt'))) continue;
@@ -54,7 +57,7 @@ function findDocumentFiles(folder: string): readonly YamlFile[] {
   return paths.toSorted().flatMap((path) => {
     if (!/\.(?:md|yaml)$/.test(path)) return [];
     const whole = readFileSync(join(folder, path), 'utf8');
-    const blocks = path.endsWith('.md') ? (whole.match(/(?<=^```yaml.*\n)[^]*?(?=^```)/gm) ?? []) : [whole];
+    const blocks = path.endsWith('.md') ? (whole.match(wholeYamlBlocks) ?? []) : [whole];
     return blocks.flatMap((text, index) =>
       findReaders(text).map((reader) => ({
         reader,

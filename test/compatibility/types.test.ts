@@ -19,8 +19,8 @@ describe('today exports what the releases exported @slow', function exported() {
     it(`every public name of ${release}, and every member of a public type`, () => {
       const recorded = readFacts(release, 'types.txt');
       assert.ok(recorded.has('scalebus type NodeOptions .seeds <0>'));
-      // The type of `packageVersion` is its text, which each release changes.
-      for (const entry of ['scalebus', 'scalebus/core']) recorded.set(`${entry} value packageVersion`, []);
+      // Up to 0.3.0, the type of `packageVersion` was the version itself, which each release changed.
+      for (const entry of ['scalebus', 'scalebus/core']) recorded.set(`${entry} value packageVersion`, ['string']);
       // Programs supply this type, and those of 23bcc59 lack the members that 98126cf8 required.
       for (const member of ['isStrict', 'missingNodes']) {
         recorded.delete(`scalebus/testing type PlacementFixture .placements <0> .join () .${member}`);
