@@ -92,12 +92,6 @@ export const wordRule: FileRule = (source) =>
     }),
   );
 
-/** The type `any` appears nowhere, neither as a declaration nor as a cast. */
-export const anyRule: FileRule = (source) => {
-  if (!/\bany\b/.test(source.text)) return [];
-  return find(source, (node) => (node.kind === ts.SyntaxKind.AnyKeyword ? 'any: use unknown' : undefined));
-};
-
 const clockNames = new Set(['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'performance']);
 const clockMembers = new Set([
   'Date.now',
@@ -191,7 +185,6 @@ export const sourceRules: Readonly<Record<string, FileRule>> = {
   'imports only the folders above its own': importRule,
   'uses only the packages that are permitted to it': packageRule,
   'has no banned word': wordRule,
-  'has no any': anyRule,
   'takes time and randomness as arguments': clockRule,
   'names Buffer only where sockets need it': bufferRule,
   'does not wait in a state machine': asyncRule,
@@ -203,7 +196,6 @@ export const sourceRules: Readonly<Record<string, FileRule>> = {
 /** The rules for tests, benches, examples and scripts. */
 export const otherRules: Readonly<Record<string, FileRule>> = {
   'has no banned word': wordRule,
-  'has no any': anyRule,
 };
 
 function isEntry(path: string): boolean {

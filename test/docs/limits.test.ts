@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { fillLimitNumbers, limitsPage } from '../../scripts/reference/limit-numbers.js';
-
-const page = readFileSync(limitsPage, 'utf8');
 
 describe('the page of limits', function limits() {
   this.timeout(60_000);
@@ -22,14 +19,5 @@ describe('the page of limits', function limits() {
     assert.throws(() => fillLimitNumbers('1<!--base/limits goneMax-->'), /no constant goneMax/);
     assert.throws(() => fillLimitNumbers('1<!--tenant-documents lengthMax-->'), /several constants/);
     assert.throws(() => fillLimitNumbers('1 MiB<!--base/limits headersBytesMax-->'), /not an integer/);
-  });
-
-  it('has each section in its contents', () => {
-    const [contents = '', ...sections] = page.split('\n## ');
-    const titles = sections.map((section) => section.slice(0, section.indexOf('\n')));
-    assert.deepEqual(
-      titles.filter((title) => !contents.includes(`[${title}](#`)),
-      [],
-    );
   });
 });

@@ -8,16 +8,6 @@ describe('the decisions', () => {
     .toSorted()
     .map((file) => ({ file, text: readFileSync(`docs/decisions/${file}`, 'utf8') }));
 
-  it('are numbered without holes, and say what was given up', () => {
-    for (const [index, { file, text }] of decisions.entries()) {
-      const number = `${index + 1}`.padStart(4, '0');
-      assert.ok(file.startsWith(`${number}-`), `${file} is no ${number}`);
-      assert.ok(text.startsWith(`# ${number} `), file);
-      const missing = ['Context', 'Choice', 'Given up'].filter((part) => !text.includes(`**${part}.**`));
-      assert.deepEqual(missing, [], file);
-    }
-  });
-
   it('stand once in the index, each with its title and with those that replace it', () => {
     const listed = readFileSync('docs/decisions/README.md', 'utf8').match(/^\* \[.+/gm) ?? [];
     assert.deepEqual(

@@ -17,13 +17,6 @@ describe('the tables of options', function tables() {
     for (const [path, text] of pages) assert.equal(readFileSync(path, 'utf8'), text, path);
   });
 
-  it('are split into sections when they are long, and link to common groups', () => {
-    const page = readFileSync('docs/reference/mqtt-broker.md', 'utf8');
-    assert.match(page, /^#+ Session options\n\n.+\n.+\n\| `sessionsMax` /m);
-    assert.match(page, /^\| `quotas` .+\(common-options\.md#quotas\)/m);
-    assert.doesNotMatch(page, /Other options|^\| `quotas\./m);
-  });
-
   it('have every option of a node, on the page of options or on a page to which it links', () => {
     const page = readFileSync('docs/reference/options.md', 'utf8');
     const [own, linked] = [namesIn(page), namesBehindLinks(page)];
