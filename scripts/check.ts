@@ -1,33 +1,38 @@
 /**
- * Checks a change: types, format, lint, the structure of the source, and the fast tests of each folder that changed.
- * A file is changed if it differs from the main branch, or is not committed. `npm run all` runs the checks of CI.
+ * `npm run check` checks the uncommitted change: types, format, lint, and the unit tests of the changed directories.
+ * `npm run check -- COMMIT` checks everything since that commit.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { findAffected } from './tests/affected.js';
-import { findBranchPoint, listChangedFiles } from './tests/changed-files.js';
+import { findUnitTests } from './tests/affected.js';
+import { listChangedFiles } from './tests/changed-files.js';
 import { moveToMainNode } from './tests/main-node.js';
 import { mochaCommand } from './tests/mocha-command.js';
 import { listTestFiles, setOfFile } from './tests/sets.js';
 
 moveToMainNode();
-const changed = listChangedFiles(findBranchPoint() ?? 'HEAD') ?? [];
-const code = changed.filter((path) => /\.tsx?$/.test(path) && existsSync(path));
-const tests = new Map(listTestFiles().map((path) => [path, readFileSync(path, 'utf8')]));
-const affected = findAffected([...changed, 'test/tidy.test.ts', 'test/surface.test.ts'], tests);
-const fast = affected.filter((path) => ['fast', 'medium', 'docs'].includes(setOfFile(path, tests.get(path) ?? '')));
-const slow = affected.filter((path) => !fast.includes(path));
+const [base = 'HEAD'] = process.argv.slice(2);
+const changed = listChangedFiles(base);
+if (changed === undefined) {
+  console.error(`${base} is not a commit of this clone; usage: npm run check [-- COMMIT]`);
+  process.exit(2);
+}
+const code = changed.filter((path) => /\.[jt]sx?$/.test(path) && existsSync(path));
+const tests = findUnitTests(changed, listTestFiles());
+const quick = tests.filter((path) => {
+  const set = setOfFile(path, readFileSync(path, 'utf8'));
+  return set === 'fast' || set === 'docs' || (set === 'medium' && changed.includes(path));
+});
+const slow = tests.filter((path) => !quick.includes(path));
 
-const steps: (readonly [name: string, command: readonly string[]])[] = [
-  ['types', ['npm', 'run', '--silent', 'types']],
-  ['types of the page', ['npm', 'run', '--silent', 'types:web']],
-  [`${fast.length} test files`, mochaCommand('fast', fast)],
-];
+const steps: (readonly [name: string, command: readonly string[]])[] = [['types', ['npm', 'run', '--silent', 'types']]];
 // Without files, these tools would read the whole checkout.
+if (quick.length > 0) steps.push([`${quick.length} test files`, mochaCommand('fast', quick)]);
 if (code.length > 0) {
   steps.push(['format', ['npx', 'oxfmt', '--check', '--no-error-on-unmatched-pattern', ...code]]);
   steps.push(['lint', ['npx', 'oxlint', ...code]]);
 }
+console.log(`${changed.length} files have changed since ${base}`);
 const results = await Promise.all(steps.map((step) => run(...step)));
 if (slow.length > 0) console.log(`not run, because they are slow: npx mocha ${slow.join(' ')}`);
 process.exitCode = results.every(Boolean) ? 0 : 1;

@@ -2,7 +2,7 @@ name: Long tests
 
 on:
   schedule:
-    - cron: '17 2 * * 1'
+    - cron: '17 2 * * *'
   workflow_dispatch:
   workflow_call:
 

@@ -1,8 +1,8 @@
-/** The gates of CI, and those of `npm run test:long`. Decision 0093 has the reasons. */
+/** The gates of CI, and those of `npm run test:long`. Decisions 0093 and 0152 have the reasons. */
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { faults } from '../../test/faults/faults.js';
-import { isServerTestAffected } from '../tests/affected.js';
+import { isBelowConnectors, isServerTestAffected } from '../tests/affected.js';
 import { simulationFlags } from '../tests/engine-flags.js';
 import { mochaCommand } from '../tests/mocha-command.js';
 import { filesOfSet, type TestSet } from '../tests/sets.js';
@@ -15,10 +15,20 @@ const reporter = ['--reporter', './scripts/tests/count-reporter.js'];
 
 const compileBench = "import { compile } from './bench/harness/compile.ts'; await compile();";
 
-/** A dead link fails it. It is too slow for the first stage. */
-const site = check('site', 'npm run docs:build');
-/** The list of public names stands for the reference of the API. */
-const sourcesOfSite = /\.md$|^docs\/|^scripts\/site|^test\/surface\.txt$|^package-lock\.json$/;
+/** The tests of the package that CI runs. */
+const basicPackageTests = [
+  'test/compatibility/one-cluster.slow.test.ts',
+  'test/package/contents.test.ts',
+  'test/package/core-entry.test.ts',
+  'test/package/first-example.test.ts',
+];
+
+/** The tests with real processes that CI runs: the permission matrix, and links to our own nodes and to other RSocket libraries. */
+const basicProcessTests = /^test\/integration\/(?:access|link)\//;
+
+/** These two servers are small and start quickly, so they stand for all bridges and all external registries. */
+const sampleBridgeTest = 'test/servers/bridge-redis.test.ts';
+const sampleRegistry = { test: 'test/servers/registry-stores.test.ts', suite: 'the registry in etcd' };
 
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
@@ -42,25 +52,35 @@ const costlySeeds = 40;
 /**
  * The stages that each change must pass.
  *
- * @param changed - The files of the change. If they are not known, the site is built and all tests with servers run.
+ * @param changed - The files of the change. If they are not known, all tests with third-party servers run.
  */
 export function listCiStages(changed: readonly string[] | undefined): Stage[] {
-  const isAffected = (path: string): boolean =>
-    changed === undefined || isServerTestAffected(path, readFileSync(path, 'utf8'), changed);
   const gates = [
     wholeSet('fast', 'all cores'),
     wholeSet('medium', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('reference', 'all cores'),
-    withPreviousRelease(wholeSet('package', 'internet')),
-    ...(changed === undefined || changed.some((path) => sourcesOfSite.test(path)) ? [site] : []),
-    ...eachFile('downloads', 'internet', isAffected),
+    withPreviousRelease({ ...wholeSet('package', 'internet'), command: toCommand('package', basicPackageTests) }),
     ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map(withPreviousRelease),
-    ...eachFile('servers', 'loopback', isAffected),
-    ...listSlowGates().filter(({ name }) => name === 'slow/state'),
+    ...eachFile('processes', 'loopback', (path) => basicProcessTests.test(path)),
+    ...listSlowGates().filter(({ name }) => name === 'slow/state' || name === 'slow/cluster'),
     seeds('one-each', '--seeds 1'),
+    ...listServerGates(changed),
   ];
   return [listFirstStage(), { gates }];
+}
+
+function listServerGates(changed: readonly string[] | undefined): Gate[] {
+  const isAffected = (path: string): boolean =>
+    changed === undefined || isServerTestAffected(path, readFileSync(path, 'utf8'), changed);
+  const needsSamples = changed !== undefined && isBelowConnectors(changed);
+  const gates = [
+    ...eachFile('downloads', 'internet', isAffected),
+    ...eachFile('servers', 'loopback', (path) => isAffected(path) || (needsSamples && path === sampleBridgeTest)),
+  ];
+  if (!needsSamples || isAffected(sampleRegistry.test)) return gates;
+  const command = toCommand('servers', [sampleRegistry.test], ['--fgrep', sampleRegistry.suite]);
+  return [...gates, { name: 'servers/etcd', command, needs: 'loopback', limitSeconds: 900, counts: true }];
 }
 
 /** Every test of the project. */
@@ -74,7 +94,7 @@ export function listLongStages(): Stage[] {
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
     wholeSet('package', 'internet'),
-    site,
+    check('site', 'npm run docs:build'),
     { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 900 } as const,
     ...eachFile('downloads', 'internet'),
     ...eachFile('compatibility', 'loopback'),
@@ -90,12 +110,11 @@ export function listLongStages(): Stage[] {
 /** Most failures are found here. The quickest checks come first. */
 function listFirstStage(): Stage {
   const gates = [
-    check('format', 'npm run format:check'),
-    // Each thread of the compiler would infer the same types again.
-    check('types', 'npm run types -- --singleThreaded && npm run types:web && npm run pure'),
+    check('format', 'npm run format -- --check'),
+    check('types', 'npm run types'),
     check('lint', 'GOMAXPROCS=1 npm run lint -- --threads 1 --format unix'),
     wholeSet('docs', 'loopback'),
-    check('unused', 'npm run unused'),
+    check('unused', 'npx knip && npx knip --production --include files,dependencies'),
     // The gates of the next stage would each begin these builds, and those of the bench in the same folder.
     check('build', `npm run build && node --import tsx --input-type=module --eval ${quote(compileBench)}`),
   ];

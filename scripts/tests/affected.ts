@@ -1,73 +1,76 @@
+/** Selects the tests that a change calls for. All paths are relative to the root of the checkout. */
 import { posix } from 'node:path';
 
-/** Folders of `src` whose subfolders have nothing to do with each other. */
-const collections = new Set(['io', 'cluster', 'state', 'features']);
-
 /**
- * The test files that a change calls for: all of the same part of `src`, all that import a changed file, and those of the documents
- * if a document changed. Most tests reach the code through fixtures, so imports alone would find few.
- *
- * @param changed - Paths from the root of the checkout.
- * @param tests - The text of every test file, by its path.
+ * The changed test files, and the tests of each changed directory. Those are in the same directory below `test`, or in its nearest parent
+ * that has any. A changed page selects the test of the links.
  */
-export function findAffected(changed: readonly string[], tests: ReadonlyMap<string, string>): string[] {
-  const paths = [...tests.keys()];
-  const folders = changed.flatMap((path) => listTestFolders(path, paths));
-  return paths.filter(
-    (path) => folders.some((folder) => path.startsWith(folder)) || usesChanged(path, tests.get(path) ?? '', changed),
-  );
+export function findUnitTests(changed: readonly string[], tests: readonly string[]): string[] {
+  const directories = new Set(tests.map((path) => posix.dirname(path)));
+  const selected = changed.map((path) => {
+    if (path.endsWith('.md')) return 'test/docs/links.test.ts';
+    if (path.endsWith('.test.ts')) return path;
+    let directory = posix.join('test', posix.dirname(path).replace(/^(?:src|test)(?:\/|$)/, ''));
+    while (directory !== 'test' && !directories.has(directory)) directory = posix.dirname(directory);
+    // The tests at the top are about the whole source.
+    return directory === 'test' ? undefined : directory;
+  });
+  return tests.filter((path) => selected.includes(path) || selected.includes(posix.dirname(path)));
 }
 
-/** What the tests with other servers are about. They run the built package, so their imports do not say it. */
-const subjectsOfServerTests: readonly (readonly [test: RegExp, paths: readonly string[]])[] = [
-  [/bridge-/, ['src/features/bridges/']],
-  [/databases|sql|registry-/, ['src/io/sql/']],
-  [/bridge-http|bridge-databases|history-/, ['src/io/http-client/']],
+const connectors = 'src/features/bridges/ends';
+const protocols = 'src/features/devices/protocols';
+
+/**
+ * The code that talks to the third-party program of each test: its connector, back end or protocol. The tests run the built package, so their
+ * imports do not show it.
+ */
+const ownPaths: readonly (readonly [test: RegExp, paths: readonly string[]])[] = [
+  [/bridge-(?:databases\/)?http/, [`${connectors}/http/`]],
+  [/bridge-(?:databases\/)?sql/, [`${connectors}/sql/`]],
+  [/bridge-jetstream/, [`${connectors}/jetstream-`]],
+  [/bridge-kafka/, [`${connectors}/kafka/`, `${connectors}/lz4-`, 'test/servers/kafka/']],
+  [/bridge-(?:mosquitto|mqtt)/, ['src/features/bridges/mqtt/']],
+  [/bridge-redis/, [`${connectors}/redis-`]],
+  [/bridge-rocketmq/, [`${connectors}/rocketmq/`, 'test/servers/rocketmq/']],
   [/browser-client/, ['src/clients/browser/', 'src/console/clients/']],
-  [/console|http-sessions/, ['src/console/', 'src/node/logins/', 'web/', 'scripts/forms/']],
-  [/deployment/, ['deploy/', 'src/cli/', 'src/cluster/membership/', 'src/io/transport/']],
-  [/device/, ['src/features/devices/']],
+  [/console/, ['web/', 'scripts/forms/']],
+  [/deployment/, ['deploy/']],
+  [/device-clients|devices-guide/, ['src/features/devices/network/']],
+  [/device-sessions|write-a-device/, ['src/features/devices/gateway/']],
   [/edge-and-hub/, ['src/features/edge/', 'examples/edge']],
-  [/history-/, ['src/features/history/']],
-  [/java|languages/, ['src/cluster/link/', 'src/cluster/rpc/', 'src/node/logins/', 'docs/guide/languages.md']],
-  [/languages/, ['src/console/']],
+  [/from-mosquitto/, ['src/cli/import/']],
+  [/history-databases/, ['src/features/history/databases/']],
+  [/http-sessions/, ['src/console/access/']],
+  [/java|languages\./, ['src/node/guests/', 'docs/guide/languages.md', 'test/servers/spring/']],
   [/languages-workers/, ['src/features/workers/', 'src/clients/http/', 'examples/workers/']],
-  [/mosquitto|mqtt/, ['src/features/broker/', 'src/io/mqtt/', 'src/cli/import/']],
-  [/\/databases|registry-/, ['src/state/registry/']],
-  [/proxies/, ['src/console/', 'src/features/broker/', 'src/io/transport/']],
-  [/thingsboard/, ['src/features/devices/', 'src/features/rollouts/']],
+  [/languages/, ['test/servers/languages/']],
+  [/\/mqtt-(?!sql)/, ['src/features/broker/', 'src/io/mqtt/']],
+  [/mqtt-sql-login/, ['src/features/broker/logins/']],
+  [/proxies/, ['src/io/transport/']],
+  [/servers\/databases/, ['src/io/sql/', 'src/state/registry/external/sql/']],
+  [/servers\/registry-/, ['src/state/registry/external/']],
+  [/thingsboard/, [`${protocols}/thingsboard/`, 'test/servers/thingsboard/']],
   [/workflows/, ['.github/']],
 ];
 
-/** The versions of the clients, and the helpers and programs that these tests share. */
-const ofAllServerTests = /^package-lock\.json$|^test\/servers\/(?!.*\.test\.ts$)/;
-
-/** Whether a change calls for a test with other servers: it changed its subject, a file that it imports, or a page that it runs. */
+/** Whether a change touches what a test with a third-party program is about: its own code, its helpers, or a page that it runs. */
 export function isServerTestAffected(path: string, text: string, changed: readonly string[]): boolean {
-  const subjects = subjectsOfServerTests.flatMap(([test, paths]) => (test.test(path) ? paths : []));
-  const isSubject = (one: string): boolean =>
-    ofAllServerTests.test(one) ||
-    subjects.some((subject) => one.startsWith(subject)) ||
-    (one.endsWith('.md') && text.includes(`'${one}'`));
-  // Most tests import the list of public names, which says nothing about them.
-  const others = changed.filter((one) => one !== 'src/index.ts');
-  return changed.some(isSubject) || usesChanged(path, text, others);
-}
-
-function usesChanged(path: string, text: string, changed: readonly string[]): boolean {
-  const imported = [...text.matchAll(/'(\.\.?\/[^']+)\.js'/g)].map(([, target]) =>
-    posix.join(posix.dirname(path), `${target}.ts`),
+  const own = ownPaths.flatMap(([test, paths]) => (test.test(path) ? paths : []));
+  const isHelper = (one: string): boolean =>
+    one.startsWith('test/servers/') && text.includes(posix.basename(one).replace(/\.ts$/, '.js'));
+  return changed.some(
+    (one) =>
+      one === path ||
+      own.some((prefix) => one.startsWith(prefix)) ||
+      isHelper(one) ||
+      (one.endsWith('.md') && text.includes(`'${one}'`)),
   );
-  return [path, ...imported].some((one) => changed.includes(one));
 }
 
-/** A part without tests of its own gets those of its collection. */
-function listTestFolders(path: string, tests: readonly string[]): string[] {
-  if (path.endsWith('.md')) return ['test/docs/'];
-  const [root, part, inner] = posix.dirname(path).split('/');
-  const isFixture = root === 'test' && !path.endsWith('.test.ts');
-  if (part === undefined || (root !== 'src' && !isFixture)) return [];
-  if (!collections.has(part)) return [`test/${part}/`];
-  const own = `test/${part}/${inner}/`;
-  return [tests.some((test) => test.startsWith(own)) ? own : `test/${part}/`, `test/testing/scenarios/${inner}/`];
+const lowerLayers = /^src\/(?:base|config|io|cluster|expression|host|state)\/|^package-lock\.json$/;
+
+/** Whether a change is in code that all connectors or all external registries run on. One server of each kind then stands for the others. */
+export function isBelowConnectors(changed: readonly string[]): boolean {
+  return changed.some((path) => lowerLayers.test(path) || path.startsWith('src/features/bridges/'));
 }

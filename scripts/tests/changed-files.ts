@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 const changeSeconds = 4 * 60 * 60;
 
 /** The commit at which the current branch has left the main branch, which is `HEAD` on the main branch itself. */
-export function findBranchPoint(folder = '.'): string | undefined {
+function findBranchPoint(folder: string): string | undefined {
   return ['origin/main', 'main'].flatMap((name) => git(folder, 'merge-base', 'HEAD', name) ?? [])[0];
 }
 

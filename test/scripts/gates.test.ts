@@ -1,18 +1,33 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parse } from 'yaml';
 import { chooseGates, type Stage } from '../../scripts/gates/gate.js';
 import { listInstalls } from '../../scripts/gates/installs.js';
 import { listCiStages, listLongStages } from '../../scripts/gates/list.js';
 import { Progress } from '../../scripts/gates/progress.js';
 import { describeTimes } from '../../scripts/gates/times.js';
 import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.js';
-import { filesOfSet, testSets } from '../../scripts/tests/sets.js';
+import { filesOfSet, listTestFiles, type TestSet, testSets } from '../../scripts/tests/sets.js';
 import { readNamedBlock } from '../docs/snippets.js';
 
 const namesOf = (stages: readonly Stage[]): string[] => stages.flatMap(({ gates }) => gates.map(({ name }) => name));
+const serversOf = (...changed: string[]): string[] =>
+  namesOf(listCiStages(changed)).filter((name) => /^(?:servers|downloads)\//.test(name));
+
+/** The files of a set that the gates pass to Mocha. */
+function listFilesRun(stages: readonly Stage[], set: TestSet): string[] {
+  const commands = stages.flatMap(({ gates }) =>
+    gates.flatMap(({ name, command }) => (name.split('/')[0] === set ? command : [])),
+  );
+  if (commands.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`)))
+    return filesOfSet(set);
+  return [...commands.join(' ').matchAll(/'([^' ]+)\/@\((.+?)\)'/g)].flatMap(([, parent, names = '']) =>
+    names.split('|').map((name) => `${parent}/${name}`),
+  );
+}
 
 describe('the gates', () => {
   let long: Stage[];
@@ -26,39 +41,49 @@ describe('the gates', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it('of the long run have every test file, and names of their own', () => {
-    const commands = long.flatMap(({ gates }) => gates);
-    for (const set of testSets) {
-      const own = commands.filter(({ name }) => name.split('/')[0] === set).map(({ command }) => command);
-      const isWhole = own.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`));
-      const named = [...own.join(' ').matchAll(/'([^' ]+)\/@\((.+?)\)'/g)].flatMap(([, parent, names = '']) =>
-        names.split('|').map((name) => `${parent}/${name}`),
-      );
-      const missing = isWhole ? [] : filesOfSet(set).filter((path) => named.every((one) => one !== path));
-      assert.deepEqual(missing, [], set);
-    }
-    assert.equal(new Set(namesOf(long)).size, commands.length);
+  it('of the long run have every test file, and unique names', () => {
+    for (const set of testSets) assert.deepEqual(listFilesRun(long, set).toSorted(), filesOfSet(set), set);
+    assert.deepEqual(new Set(testSets.flatMap((set) => listFilesRun(long, set))), new Set(listTestFiles()));
+    assert.equal(new Set(namesOf(long)).size, namesOf(long).length);
+    assert.ok(namesOf(long).includes('site'));
   });
 
-  it('of CI begin with the checks that run no node, and have the servers of the change', () => {
-    const stages = listCiStages(['src/features/history/start.ts']);
+  it('of the long run are started by a scheduled workflow', () => {
+    const text = readFileSync('.github/workflows/long.yml', 'utf8');
+    assert.deepEqual((parse(text) as { on: { schedule: unknown } }).on.schedule, [{ cron: '17 2 * * *' }]);
+    assert.match(text, /run: bash \.ci\/run --long/);
+  });
+
+  it('of CI begin with the checks that run no node, and then test our own product', () => {
+    const stages = listCiStages([]);
     assert.equal(stages[0]?.isPrecondition, true);
     assert.deepEqual(namesOf(stages.slice(0, 1)), ['format', 'types', 'lint', 'docs', 'unused', 'build']);
     const later = namesOf(stages.slice(1));
-    assert.ok(later.includes('compatibility/mixed-cluster'));
+    for (const name of ['compatibility/mixed-cluster', 'processes/access/ways-in', 'processes/link/link-interop']) {
+      assert.ok(later.includes(name), name);
+    }
     assert.deepEqual(
-      later.filter((name) => !name.startsWith('compatibility/')),
-      [
-        'fast',
-        'medium',
-        'faults/copies/kill',
-        'reference',
-        'package',
-        'servers/history-databases',
-        'slow/state',
-        'seeds/one-each',
-      ],
+      later.filter((name) => !/^(?:compatibility|processes\/(?:access|link))\//.test(name)),
+      ['fast', 'medium', 'faults/copies/kill', 'reference', 'package', 'slow/cluster', 'slow/state', 'seeds/one-each'],
     );
+    const packageTests = listFilesRun(stages, 'package');
+    assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 4);
+  });
+
+  it('of CI have one bridge and one external registry for a change below the connectors', () => {
+    for (const path of ['src/cluster/link/links.ts', 'src/features/bridges/sender.ts', 'package-lock.json']) {
+      assert.deepEqual(serversOf(path), ['servers/bridge-redis', 'servers/etcd'], path);
+    }
+    assert.deepEqual(serversOf('src/features/jobs/start.ts', 'docs/style.md'), []);
+  });
+
+  it('of CI have all tests of a changed back end', () => {
+    assert.deepEqual(serversOf('src/state/registry/external/etcd/etcd-backend.ts'), [
+      'servers/bridge-redis',
+      'servers/registry-servers-page',
+      'servers/registry-setups',
+      'servers/registry-stores',
+    ]);
   });
 
   it('of CI build only the previous release', () => {
@@ -71,13 +96,14 @@ describe('the gates', () => {
   });
 
   it('get only the servers that they need', () => {
-    const serversOf = (stages: readonly Stage[]): unknown =>
+    const installsOf = (stages: readonly Stage[]): unknown =>
       listInstalls(namesOf(stages))
         .join(' ')
-        .match(/maven|influxdb|chromium|THINGSBOARD/g);
-    assert.equal(serversOf(listCiStages(['src/features/jobs/start.ts'])), null);
-    assert.deepEqual(serversOf(listCiStages(['src/features/history/start.ts'])), ['influxdb']);
-    assert.deepEqual(serversOf(long), ['maven', 'influxdb', 'chromium', 'THINGSBOARD']);
+        .match(/maven|etcd|influxdb|chromium|THINGSBOARD/g);
+    assert.equal(installsOf(listCiStages(['src/features/jobs/start.ts'])), null);
+    assert.deepEqual(installsOf(listCiStages(['src/cluster/bus/publisher.ts'])), ['etcd']);
+    assert.deepEqual(installsOf(listCiStages(['src/features/history/databases/rows.ts'])), ['influxdb']);
+    assert.deepEqual(installsOf(long), ['maven', 'etcd', 'influxdb', 'chromium', 'THINGSBOARD']);
   });
 
   it('have their times summed for each stage and kind', () => {
@@ -89,12 +115,9 @@ describe('the gates', () => {
     assert.deepEqual(describeTimes(long, spans), ['stage 1 took 9 s: lint 9 s', 'stage 2 took 30 s: slow 40 s']);
   });
 
-  it('of CI run the commands of the README that test the project and build its site', () => {
-    const commands = listCiStages(['docs/guide/rules.md']).flatMap(({ gates }) => gates.map(({ command }) => command));
-    const printed = readNamedBlock('README.md', 'clone').match(/^npm(?: \w+)+/gm);
-    assert.deepEqual(printed, ['npm start', 'npm test', 'npm run docs']);
-    assert.ok(commands.some((one) => one.startsWith('npm test -- ')));
-    assert.ok(commands.includes('npm run docs:build'));
+  it('of CI run the test command of the README', () => {
+    assert.match(readNamedBlock('README.md', 'clone'), /^npm test\b/m);
+    assert.ok(listCiStages([]).some(({ gates }) => gates.some(({ command }) => command.startsWith('npm test -- '))));
   });
 
   it('of the first stage are in every part, and each other one is in exactly one', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { findAffected, isServerTestAffected } from '../../scripts/tests/affected.js';
+import { readdirSync, readFileSync } from 'node:fs';
+import { findUnitTests, isServerTestAffected } from '../../scripts/tests/affected.js';
 import { filesOfSet, listTestFiles, mediumFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
 
 describe('the sets of tests', () => {
@@ -44,64 +44,56 @@ describe('the sets of tests', () => {
   });
 });
 
-describe('the tests of a change', () => {
-  const tests = new Map([
-    ['test/base/queue.test.ts', ''],
-    ['test/docs/links.test.ts', ''],
-    ['test/features/rules/window.test.ts', ''],
-    ['test/features/rules/steps/notify.test.ts', ''],
-    ['test/features/broker/will.test.ts', "import { Queue } from '../../../src/base/collections/queue.js';"],
-  ]);
-  const [queue, links, window, notify, will] = tests.keys();
+describe('the unit tests of a change', () => {
+  const tests = [
+    'test/docs/links.test.ts',
+    'test/features/rules/window.test.ts',
+    'test/features/rules/steps/notify.test.ts',
+    'test/features/rules/steps/publish.test.ts',
+    'test/web/charts.test.ts',
+    'test/tidy.test.ts',
+  ];
+  const [links, window, notify, publish, charts] = tests;
 
-  it('are all of the feature, also if none imports the file', () => {
-    assert.deepEqual(findAffected(['src/features/rules/machine/timers.ts'], tests), [window, notify]);
-    assert.deepEqual(findAffected(['test/features/rules/rule-fixture.ts'], tests), [window, notify]);
+  it('are those of the changed directory, without its subdirectories', () => {
+    assert.deepEqual(findUnitTests(['src/features/rules/start.ts'], tests), [window]);
+    assert.deepEqual(findUnitTests(['src/features/rules/steps/mail.ts'], tests), [notify, publish]);
+    assert.deepEqual(findUnitTests(['test/features/rules/steps/step-fixture.ts'], tests), [notify, publish]);
+    assert.deepEqual(findUnitTests(['web/main.tsx'], tests), [charts]);
   });
 
-  it('include those of the scenarios of a changed feature', () => {
-    const scenario = 'test/testing/scenarios/rules/rules-checker.test.ts';
-    const only = new Map([[scenario, '']]);
-    assert.deepEqual(findAffected(['src/features/rules/start.ts'], only), [scenario]);
-    assert.deepEqual(findAffected(['src/features/jobs/start.ts'], only), []);
+  it('are those of the nearest parent if the directory has none', () => {
+    assert.deepEqual(findUnitTests(['src/features/rules/machine/timers.ts'], tests), [window]);
+    assert.deepEqual(findUnitTests(['src/index.ts', 'package.json', 'deploy/Chart.yaml'], tests), []);
   });
 
-  it('include those of other folders that import the file', () => {
-    assert.deepEqual(findAffected(['src/base/collections/queue.ts'], tests), [queue, will]);
-  });
-
-  it('are those of all features for a feature without tests', () => {
-    assert.deepEqual(findAffected(['src/features/new/start.ts'], tests), [window, notify, will]);
-  });
-
-  it('are only the changed test, or those of the documents', () => {
-    assert.deepEqual(findAffected(['test/features/rules/window.test.ts'], tests), [window]);
-    assert.deepEqual(findAffected(['docs/guide/rules.md'], tests), [links]);
+  it('are only the changed test, or the test of the links for a page', () => {
+    assert.deepEqual(findUnitTests(['test/features/rules/steps/notify.test.ts'], tests), [notify]);
+    assert.deepEqual(findUnitTests(['docs/guide/rules.md'], tests), [links]);
   });
 });
 
-describe('the tests with servers of a change', () => {
+describe('the tests with third-party servers of a change', () => {
   const files = [...filesOfSet('servers'), ...filesOfSet('downloads')];
-  const chosenBy = (...changed: string[]): string[] =>
+  const selectedBy = (...changed: string[]): string[] =>
     files.filter((path) => isServerTestAffected(path, readFileSync(path, 'utf8'), changed));
 
-  it('are those of the changed feature, and none for a change that no server sees', () => {
-    assert.deepEqual(chosenBy('src/features/history/start.ts'), ['test/servers/history-databases.test.ts']);
-    assert.deepEqual(chosenBy('src/features/jobs/start.ts', 'src/index.ts', 'docs/style.md'), []);
+  it('are those of the changed connector or back end', () => {
+    assert.deepEqual(selectedBy('src/features/history/databases/rows.ts'), ['test/servers/history-databases.test.ts']);
+    assert.deepEqual(selectedBy('src/features/bridges/ends/kafka/produce.ts'), ['test/servers/bridge-kafka.test.ts']);
+    assert.deepEqual(selectedBy('src/features/history/start.ts', 'src/base/errors.ts', 'docs/style.md'), []);
   });
 
-  it('include those that import a changed fixture, or run a changed page', () => {
-    assert.ok(chosenBy('test/integration/real-brokers.ts').includes('test/servers/mqtt-cluster.test.ts'));
-    assert.ok(chosenBy('docs/guide/write-a-device.md').includes('test/servers/write-a-device-guide.test.ts'));
+  it('include those that use a changed helper, or run a changed page', () => {
+    assert.ok(selectedBy('test/servers/cut-proxy.ts').includes('test/servers/registry-stores.test.ts'));
+    assert.ok(selectedBy('test/servers/paho_broker.py').includes('test/servers/mqtt-broker.test.ts'));
+    assert.ok(selectedBy('docs/guide/write-a-device.md').includes('test/servers/write-a-device-guide.test.ts'));
   });
 
-  it('are all of them if a client or one of their programs has changed', () => {
-    for (const path of ['package-lock.json', 'test/servers/paho_device.py']) assert.deepEqual(chosenBy(path), files);
-  });
-
-  it('can be each of them, so that none lacks a subject', () => {
-    const folders = ['bridges', 'broker', 'devices', 'edge', 'history'].map((name) => `src/features/${name}`);
-    folders.push('src/state/registry', 'src/cluster/rpc', 'src/console/clients', 'deploy', '.github');
-    assert.deepEqual(chosenBy(...folders.map((folder) => `${folder}/new.ts`)), files);
+  it('each have code of their own that exists', () => {
+    const product = ['src', 'web', 'deploy', '.github'].flatMap((top) =>
+      readdirSync(top, { recursive: true, encoding: 'utf8' }).map((path) => `${top}/${path.replaceAll('\\', '/')}`),
+    );
+    assert.deepEqual(selectedBy(...product), files);
   });
 });
