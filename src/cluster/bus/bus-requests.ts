@@ -21,6 +21,8 @@ import { OpenRequest, type RequestTarget } from './open-request.js';
 import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import {
+  callerOption,
+  type CallerRequestOptions,
   checkRequestManyOptions,
   checkRequestOptions,
   packedOption,
@@ -115,11 +117,13 @@ export class BusRequests {
   async *#readAnswers(
     topic: string,
     value: unknown,
-    options: BusRequestManyOptions,
+    options: CallerRequestOptions,
     closed: CancelToken,
   ): AsyncGenerator<BusEvent, void> {
     checkRequestManyOptions(options);
-    const pending = this.#start(topic, value, options);
+    const start = (leftMs: number): OpenRequest =>
+      this.#start(topic, value, { ...options, timeoutMs: Math.min(options.timeoutMs ?? requestTimeoutMs, leftMs) });
+    const pending = options[callerOption]?.(start) ?? this.#start(topic, value, options);
     closed.listen(() => pending.stop());
     let answered = false;
     try {

@@ -2,9 +2,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
 import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import { isSystemService } from '../access/system-names.js';
+import { captureEntry, type EnterContext } from './emit-in.js';
 import type { OpenContext } from './open-context.js';
 import type { CallContext } from './service-types.js';
-import { loadTraceApi, type TraceApi } from './trace-api.js';
+import { findCallerTrace, loadTraceApi, type TraceApi } from './trace-api.js';
 import type { TurnClock } from './turn-clock.js';
 
 /** A call as its scope knows it. */
@@ -13,6 +14,13 @@ export interface ScopedCall extends CallContext {
   readonly isHandled?: boolean;
   /** Set on a node with contexts: its items are read in it. */
   handlerContext?: AsyncContext | undefined;
+}
+
+/** The code that has called a streaming method. The call begins only when somebody reads it, and still inherits from that code. */
+export interface StreamCaller {
+  readonly context: OpenContext | undefined;
+  /** Runs work as the caller. Where the caller had no context, or no trace, that of the running code stays. */
+  readonly enter: EnterContext;
 }
 
 interface Stored {
@@ -94,6 +102,23 @@ export class CallScope {
     return { depth: call.depth, remainingMs: () => Number.POSITIVE_INFINITY };
   }
 
+  /** Keeps what a streaming call inherits from the running code; `undefined` if there is nothing. */
+  captureCaller(hasContexts: boolean): StreamCaller | undefined {
+    const { context } = this;
+    // On a node with contexts, code without one belongs to no request, even if a built-in handler has started it.
+    const call = hasContexts && context === undefined ? undefined : this.current();
+    const enterScope = call === undefined && context === undefined ? undefined : this.#captureScope(call);
+    const api = this.#findApi();
+    if (api === undefined) return enterScope && { context, enter: enterScope };
+    const trace = findCallerTrace(api);
+    if (enterScope === undefined) return trace && { context, enter: (work) => api.context.with(trace, work) };
+    const enter: EnterContext = (work) => {
+      const active = trace ?? api.context.active();
+      return enterScope(() => api.context.with(active, work));
+    };
+    return { context, enter };
+  }
+
   /** From now on `current` may be used. */
   watch(): void {
     this.#isWatched = true;
@@ -136,6 +161,20 @@ export class CallScope {
     const carrier = new HeaderCarrier(headers);
     api.propagation.inject(active, carrier, headerSetter);
     return carrier.headers;
+  }
+
+  /** The storage may not have the call, so the field is restored too. */
+  #captureScope(call: ScopedCall | undefined): EnterContext {
+    const enter = captureEntry();
+    return (work) => {
+      const outer = this.#running;
+      this.#running = call;
+      try {
+        return enter(work);
+      } finally {
+        this.#running = outer;
+      }
+    };
   }
 
   #findApi(): TraceApi | undefined {

@@ -144,7 +144,8 @@ export class NodeContexts implements Contexts {
     const own: WorkLimit = { signal, remainingMs: () => Math.max(0, deadlineAt - this.#clock.now()) };
     const limits = detached || outer === undefined ? [] : outer.limits;
     const isLimited = signal !== undefined || timeoutMs !== undefined;
-    return new OpenContext(mergeMeta(outer?.meta ?? noTexts, meta), isLimited ? [...limits, own] : limits, outer);
+    const merged = mergeMeta(outer?.meta ?? noTexts, meta);
+    return new OpenContext(merged, isLimited ? [...limits, own] : limits, outer, detached);
   }
 }
 

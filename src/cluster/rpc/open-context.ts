@@ -15,12 +15,15 @@ export class OpenContext implements RequestContext {
   readonly limits: readonly WorkLimit[];
   /** The outermost context, which is the same in all of one run of a handler. */
   readonly root: OpenContext;
+  /** The nearest context with `detached`: this one, or one around it. */
+  readonly detachedAt: OpenContext | undefined;
   #signal: AbortSignal | undefined;
 
-  constructor(meta: Texts, limits: readonly WorkLimit[], outer?: OpenContext) {
+  constructor(meta: Texts, limits: readonly WorkLimit[], outer?: OpenContext, isDetached = false) {
     this.meta = meta;
     this.limits = limits;
     this.root = outer?.root ?? this;
+    this.detachedAt = isDetached ? this : outer?.detachedAt;
   }
 
   get signal(): AbortSignal {

@@ -45,7 +45,10 @@ export type ServiceHandlers<Methods extends ContractMethods> = {
   readonly [Name in keyof Methods]: Handler<Methods[Name]>;
 };
 
-/** Many items from another node. The call begins when a program starts to read; each new read is a new call. */
+/**
+ * Many items from another node. The call begins when a program starts to read; each new read is a new call. It has the context in which the
+ * method was called, or that of its reader if there was none.
+ */
 export interface RpcStream<T> extends AsyncIterable<T> {
   /** Runs `project` for each item, at most `concurrency` at once, and asks for the next item when one is done. Rejects with the first error. */
   drain(concurrency: number, project: (item: T) => unknown): Promise<void>;

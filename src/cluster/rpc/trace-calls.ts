@@ -2,7 +2,7 @@ import type { Span, SpanKind, SpanOptions, Tracer } from '@opentelemetry/api';
 import { ClusterError, errorText, readField } from '../../base/errors.js';
 import { isThenable } from '../../base/thenable.js';
 import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
-import { loadTraceApi, type TraceApi } from './trace-api.js';
+import { loadTraceApi, type TraceApi, tracedReadsKey } from './trace-api.js';
 import { isRpcStream, type SpanMaker, TracedStream } from './traced-stream.js';
 
 /** The interceptors for both sides, for `createNode({ rpc: traceCalls() })`. */
@@ -26,7 +26,7 @@ export function traceCalls(tracer?: Tracer): CallTracing {
       (call, next) => {
         const work: Work = { service: call.service, method: call.method, kind: CLIENT };
         if (call.kind !== 'stream' && call.kind !== 'channel') return inSpan(tracing, work, () => next(call));
-        const items = next(call);
+        const items = api.context.with(api.context.active().setValue(tracedReadsKey, true), () => next(call));
         return isRpcStream(items) ? new TracedStream(items, api, spansOf(tracing, work)) : items;
       },
     ],

@@ -1,8 +1,8 @@
-import type { Span } from '@opentelemetry/api';
+import type { Context, Span } from '@opentelemetry/api';
 import { Observable } from 'rxjs/internal/Observable';
 import { observableKey } from './observable-key.js';
 import type { RpcStream } from './service-types.js';
-import type { TraceApi } from './trace-api.js';
+import { findCallerTrace, type TraceApi } from './trace-api.js';
 
 /** Starts and ends spans. There is no error when the stream ended normally or the program stopped reading. */
 export interface SpanMaker {
@@ -18,11 +18,14 @@ export class TracedStream implements RpcStream<unknown> {
   readonly #inner: RpcStream<unknown>;
   readonly #api: TraceApi;
   readonly #maker: SpanMaker;
+  /** The trace in which the method was called. Without one, each span belongs to the trace of its reader. */
+  readonly #parent: Context | undefined;
 
   constructor(inner: RpcStream<unknown>, api: TraceApi, maker: SpanMaker) {
     this.#inner = inner;
     this.#api = api;
     this.#maker = maker;
+    this.#parent = findCallerTrace(api);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<unknown, undefined> {
@@ -85,8 +88,9 @@ export class TracedStream implements RpcStream<unknown> {
 
   /** Starts a span. `run` runs work inside of it, and ends it when the work throws. Only the first `end` counts. */
   #open(): { run: <T>(work: () => T) => T; end: (error?: unknown) => void } {
-    const span = this.#maker.start();
     const { context, trace } = this.#api;
+    const parent = this.#parent ?? context.active();
+    const span = context.with(parent, () => this.#maker.start());
     let isEnded = false;
     const end = (error?: unknown): void => {
       if (isEnded) return;
@@ -95,7 +99,7 @@ export class TracedStream implements RpcStream<unknown> {
     };
     const run = <T>(work: () => T): T => {
       try {
-        return context.with(trace.setSpan(context.active(), span), work);
+        return context.with(trace.setSpan(parent, span), work);
       } catch (error) {
         end(error);
         throw error;

@@ -114,6 +114,22 @@ describe('a trace with the OpenTelemetry SDK', () => {
     assert.ok(callers.every((span) => span.status.code === SpanStatusCode.UNSET));
   });
 
+  for (const hasSpans of [true, false]) {
+    it(`has a stream in the trace of its caller and not of its reader, ${hasSpans ? 'with' : 'without'} spans`, async () => {
+      const rpc = hasSpans ? caller : (await cluster.add('plain')).rpc;
+      await simulator.runAsync(100);
+      const client = rpc.client(chain);
+      const [unary, items] = await inTrace(async () => [await client.second(), client.items()] as const);
+      const seen: Seen[] = [];
+      await inTrace(() => items.drain(1, (item) => seen.push(item)), [['tenant', { value: 'south' }]]);
+      assert.deepEqual(seen, [unary, unary]);
+      if (!hasSpans) return;
+      const spans = exporter.getFinishedSpans().filter((span) => span.name === 'chain/items');
+      const find = (kind: string): (typeof spans)[number] | undefined => spans.find((span) => kindOf(span) === kind);
+      assert.equal(find('SERVER')?.parentSpanContext?.spanId, find('CLIENT')?.spanContext().spanId);
+    });
+  }
+
   it('ends the span of a stream when its consumer leaves', async () => {
     const items = caller.client(chain).items();
     const finished = (): number => exporter.getFinishedSpans().filter((span) => kindOf(span) === 'CLIENT').length;

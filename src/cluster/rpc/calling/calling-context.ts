@@ -11,7 +11,7 @@ import { isSystemService } from '../../access/system-names.js';
 import type { Link } from '../../link/api.js';
 import type { MethodKind } from '../api.js';
 import type { CallHead } from '../call-metadata.js';
-import type { CallScope } from '../call-scope.js';
+import type { CallScope, StreamCaller } from '../call-scope.js';
 import { withoutMeta } from '../context-meta.js';
 import type { LinkValues } from '../link-values.js';
 import type { NodeContexts } from '../node-contexts.js';
@@ -99,6 +99,38 @@ export function planCall(method: ClientMethod, options: CallOptions, defaultMs: 
     return planOf(method, options);
   }
   return planBelow(method, withoutMeta(options), defaultMs, outer);
+}
+
+/** Keeps the running code as the caller of a streaming method. Calls of built-in services inherit only from their reader. */
+export function captureCaller({ scope, contexts }: CallingContext, service: string): StreamCaller | undefined {
+  return isSystemService(service) ? undefined : scope.captureCaller(contexts !== undefined);
+}
+
+/**
+ * Plans one read of a streaming call, which inherits from its caller as a unary call does. The reader waits for the items, so its deadline,
+ * its cancellation and its depth limit the call too.
+ */
+export function planRead(
+  method: ClientMethod,
+  options: CallOptions,
+  caller: StreamCaller | undefined,
+): CallPlan | ClusterError {
+  if (caller === undefined) return planCall(method, options, Infinity);
+  const limited = withReaderLimits(method, options, caller);
+  const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
+  const plan = caller.enter(() => planCall(method, limited, Infinity));
+  return plan instanceof ClusterError || plan.depth > readerDepth ? plan : { ...plan, depth: readerDepth + 1 };
+}
+
+function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, caller: StreamCaller): CallOptions {
+  const { context } = shared.scope;
+  if (context !== undefined && context === caller.context) return options;
+  // A detached call has left behind the limits of all code outside the detached context.
+  const detachedAt = caller.context?.detachedAt;
+  if (detachedAt !== undefined && detachedAt !== context?.detachedAt) return options;
+  const leftMs = (context ?? shared.scope.outerOf(service))?.remainingMs() ?? Infinity;
+  const signal = context?.joinSignal(options.signal);
+  return { ...options, timeoutMs: Math.min(options.timeoutMs ?? Infinity, leftMs), ...(signal && { signal }) };
 }
 
 type OuterCall = ReturnType<CallScope['outerOf']>;

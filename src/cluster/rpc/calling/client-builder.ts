@@ -2,7 +2,8 @@ import { assert } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import { hearErrors, releaseSource } from '../../../base/release-source.js';
 import { findCallFault, findKeyFault, findStreamFault, noCallOptions, withKeyHeader } from './call-options.js';
-import { type ClientMethod, planCall } from './calling-context.js';
+import type { StreamCaller } from '../call-scope.js';
+import { captureCaller, type ClientMethod, planCall, planRead } from './calling-context.js';
 import type { ContractMethods } from '../contract.js';
 import { ItemStream } from './item-stream.js';
 import { findSourceFault } from '../pump.js';
@@ -58,24 +59,30 @@ export function callOnce(method: ClientMethod, input: unknown, options: CallOpti
  * `invalid-options`. The source of a channel belongs to the call from here on.
  */
 export function callMany(method: ClientMethod, input: unknown, options: StreamOptions): RpcStream<unknown> {
+  const caller = captureCaller(method.shared, method.service);
   return method.kind === 'channel'
-    ? owningSource(input, () => createStream(method, input, options))
-    : createStream(method, input, options);
+    ? owningSource(input, () => createStream(method, input, options, caller))
+    : createStream(method, input, options, caller);
 }
 
 /** `callMany` without the care for the source of a channel. */
-export function createStream(method: ClientMethod, input: unknown, options: StreamOptions): ItemStream<unknown> {
+export function createStream(
+  method: ClientMethod,
+  input: unknown,
+  options: StreamOptions,
+  caller: StreamCaller | undefined,
+): ItemStream<unknown> {
   const wrong = options === noCallOptions ? undefined : findStreamFault(options);
   if (wrong !== undefined) throw wrong;
   const fault = method.kind === 'channel' ? findSourceFault(`the input of ${method.name}`, input) : undefined;
   if (fault !== undefined) throw fault;
   return new ItemStream<unknown>((receiver, credit) => {
-    const plan = planCall(method, options, Number.POSITIVE_INFINITY);
+    const plan = planRead(method, options, caller);
     if (plan instanceof ClusterError) {
       if (method.kind === 'channel') releaseSource(input);
       throw plan;
     }
-    const call = new StreamCall({ method, input, options, plan, credit }, receiver);
+    const call = new StreamCall({ method, input, options, plan, credit, caller }, receiver);
     call.begin();
     return call;
   }, options.credit ?? streamCreditDefault);

@@ -6,6 +6,7 @@ import type { Route } from '../call-metadata.js';
 import type { ServedMethod } from '../serving/registration.js';
 import type { ServingContext } from '../serving/served-call.js';
 import { idempotencyHeader } from '../idempotency-key.js';
+import { captureCaller } from './calling-context.js';
 import { callOnce, createStream } from './client-builder.js';
 import type { ItemStream } from './item-stream.js';
 import type { RpcClients } from './rpc-clients.js';
@@ -39,7 +40,7 @@ export function findForwarder(
       signal: kind === 'one-way' ? undefined : signal,
     });
     if (!hasItems) return callOnce(method, input, options);
-    const items = createStream(method, input, options);
+    const items = createStream(method, input, options, captureCaller(method.shared, service));
     const owner = headers[userHeader];
     return owner === undefined ? items : readHeld(items, usage?.holdItems({ owner, quotas: noQuotas }));
   };

@@ -4,6 +4,7 @@ import { ClusterError, notRun } from '../../../base/errors.js';
 import { releaseSource } from '../../../base/release-source.js';
 import type { WheelEntry } from '../../../base/time/timer-wheel.js';
 import { isSystemService } from '../../access/system-names.js';
+import type { StreamCaller } from '../call-scope.js';
 import { retriedByCaller } from '../machine/retry-policy.js';
 import type { ActiveCall } from './call-queue.js';
 import { nameCall, rejectAtCaller } from './caller-stack.js';
@@ -36,6 +37,8 @@ export interface StreamCallParts {
   readonly plan: CallPlan;
   /** Items that the handler may send at first. */
   readonly credit: number;
+  /** Missing if the call inherits only from its reader. */
+  readonly caller: StreamCaller | undefined;
 }
 
 /**
@@ -70,14 +73,19 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   constructor(parts: StreamCallParts, receiver: ItemReceiver<unknown>) {
     this.#parts = parts;
     const { shared, service } = parts.method;
-    this.#enter = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
-    this.#receiver = this.#enter === undefined ? receiver : receiveIn(receiver, this.#enter);
+    const asReader = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
+    this.#enter = asReader && (parts.caller?.enter(captureEntry) ?? asReader);
+    this.#receiver = asReader === undefined ? receiver : receiveIn(receiver, asReader);
     this.#startedAt = shared.clock.now();
     this.deadlineAt = after(this.#startedAt, parts.plan.timeoutMs);
   }
 
   /** Makes the call. */
   begin(): void {
+    this.#asCaller(() => this.#begin());
+  }
+
+  #begin(): void {
     const { shared, retry } = this.#parts.method;
     shared.counters.calls.add();
     shared.active.add(this);

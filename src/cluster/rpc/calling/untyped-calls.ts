@@ -3,10 +3,12 @@ import { closableGenerator, readUntil } from '../../../base/closable-items.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { MethodKind } from '../api.js';
+import type { StreamCaller } from '../call-scope.js';
 import { findIncompatibility, type ServiceContract } from '../contract.js';
 import type { RpcInvokeOptions } from '../rpc-manager.js';
 import type { CallAllResult, CallOptions } from '../service-types.js';
 import { checkInvocation, findCallFault } from './call-options.js';
+import { captureCaller } from './calling-context.js';
 import { callOnce, createStream } from './client-builder.js';
 import type { RpcClients } from './rpc-clients.js';
 import { matches } from './target-pool.js';
@@ -37,12 +39,15 @@ export async function invoke(
 
 /** Makes a call with many items, by name. */
 export function invokeStream(clients: RpcClients, invocation: Invocation): AsyncGenerator<unknown, void, undefined> {
-  return closableGenerator((closed) => readStream(clients, invocation, closed));
+  // A name that is no string is refused by the first read.
+  const caller = typeof invocation.service === 'string' ? captureCaller(clients.shared, invocation.service) : undefined;
+  return closableGenerator((closed) => readStream(clients, invocation, caller, closed));
 }
 
 async function* readStream(
   clients: RpcClients,
   { service, method: name, input, options }: Invocation,
+  caller: StreamCaller | undefined,
   closed: CancelToken,
 ): AsyncGenerator<unknown, void, undefined> {
   checkInvocation(service, name, options);
@@ -53,7 +58,7 @@ async function* readStream(
   const [callOptions, release] = toCallOptions(options);
   const held = options.holdItems?.();
   try {
-    const items = createStream(method, input, callOptions);
+    const items = createStream(method, input, callOptions, caller);
     yield* held === undefined ? readUntil(closed, items) : items.readHeld(held);
   } finally {
     held?.close();
