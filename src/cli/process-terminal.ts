@@ -1,13 +1,17 @@
 import { isatty } from 'node:tty';
 import { NodeClock } from '../io/nodejs/node-clock.js';
+import { dropOutputErrors } from '../io/nodejs/print-or-drop.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { escapeForTerminal } from '../base/log-text.js';
 import { devStopMaxMs, endAfterDev, followDev, isDevChild } from './project/dev-child.js';
 
-/** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
-export function createProcessTerminal(): Terminal {
+/** The commands that run nodes. Their output is only a log, so they go on without it. */
+const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
+
+/** The terminal of this process, which runs `command`. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
+export function createProcessTerminal(command = ''): Terminal {
   const abort = new AbortController();
   let hasSignal = false;
   const stop = (): void => {
@@ -28,9 +32,9 @@ export function createProcessTerminal(): Terminal {
     if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
   const isWatched = process.stdout.isTTY || process.stderr.isTTY;
+  // A process whose `scalebus dev` was killed loses its outputs, and shuts down gracefully because its channel closes.
+  if (servingCommands.has(command) || isDevChild()) dropOutputErrors();
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
-  // A node whose `scalebus dev` was killed still shuts down gracefully.
-  if (isDevChild()) for (const stream of [process.stdout, process.stderr]) stream.on('error', () => abort.abort());
   else process.stdout.on('error', () => process.exit(exitCodes.done));
   return {
     line: (text) => {

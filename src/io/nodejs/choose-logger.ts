@@ -11,6 +11,7 @@ import {
 } from '../../base/logger.js';
 import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine, noticeToText } from './repeat-limit-logger.js';
 import { NodeClock } from './node-clock.js';
+import { printOrDrop } from './print-or-drop.js';
 
 /** A logger like that of NestJS: it has `log` in place of `info`, and takes no fields. */
 export interface TextLogger extends Omit<GivenLogger, 'info'> {
@@ -35,7 +36,7 @@ export function chooseLogger(
   const print = (notice: Notice, timeMs: number): void => {
     const line =
       logFormat === 'json' ? noticeToJson(notice, timeMs) : `scalebus ${name}: ${noticeToLine(notice, timeMs)}`;
-    process.stderr.write(`${line}\n`);
+    printOrDrop(`${line}\n`);
   };
   const printer = new RepeatLimitLogger(new NodeClock(), print, logLevel);
   if (given === undefined) return printer;

@@ -5,6 +5,7 @@ import { cutForLog, escapeControls } from '../../base/log-text.js';
 import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.js';
 import { checkOptionNames, checkWord } from '../../base/option-checks.js';
 import { NodeClock } from './node-clock.js';
+import { printOrDrop } from './print-or-drop.js';
 
 /** Options of `JsonLogger`. */
 export interface JsonLoggerOptions {
@@ -12,7 +13,7 @@ export interface JsonLoggerOptions {
   readonly clock?: Pick<Clock, 'wallMs'>;
   /** The lowest level to write. @defaultValue 'info' */
   readonly level?: LogLevel;
-  /** Writes a line, which ends with a line break. @defaultValue writes to standard error */
+  /** Writes a line, which ends with a line break. @defaultValue writes to standard error, and drops the line if that fails */
   readonly write?: (line: string) => void;
   /** Fields to add to every line, such as the name of the node. @defaultValue none */
   readonly fields?: LogFields;
@@ -31,7 +32,7 @@ export class JsonLogger implements Logger {
     const { level = 'info' } = options;
     checkWord('level', level, new Set(logLevels));
     this.#level = level;
-    this.#write = options.write ?? ((line) => void process.stderr.write(line));
+    this.#write = options.write ?? printOrDrop;
     this.#fields = options.fields ?? {};
   }
 
