@@ -11,6 +11,7 @@ import { runBench } from './harness/run.js';
 import { alignRows } from './harness/table.js';
 import { type BenchOptions, headlineName, parseOptions } from './options.js';
 import { others } from './others.js';
+import { namesToText, splitTools } from './profiling-tools.js';
 import { suites } from './suites.js';
 
 // All processes of a bench are started with the program of this one, and the lines name its version.
@@ -74,7 +75,7 @@ function refusedChoice(options: BenchOptions): string | undefined {
   if (short && smoke) return 'give --short or --smoke, not both';
   const unknown = options.suites?.find((name) => !suites.some((one) => one.name === name));
   if (unknown === undefined) return undefined;
-  return `no suite is called ${unknown}; suites: ${suites.map(({ name }) => name).join(', ')}`;
+  return `no suite is called ${unknown}; suites: ${namesToText(suites.map(({ name }) => name))}`;
 }
 
 /** Finds an option that the bench would ignore. */
@@ -102,6 +103,7 @@ function listText(): string {
     { name: reportName, summary: 'rewrites the page with the cases that bench/results has newer and as fully' },
   ];
   const rows = [...page, ...benches, ...others].map(({ name, summary }) => [name, summary]);
+  const { benchmarks, tools } = splitTools(rows, ([name = '']) => name);
   const peers = entries.map(({ name, does, settings }) => [name, does.join(' '), settings]);
-  return `benches\n${alignRows(rows)}\n\ncontenders\n${alignRows(peers, 3)}`;
+  return `benches\n${alignRows(benchmarks)}\n\nprofiling tools\n${alignRows(tools)}\n\ncontenders\n${alignRows(peers, 3)}`;
 }

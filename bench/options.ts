@@ -1,6 +1,7 @@
 /** Reads the command line. */
 import { Command, InvalidArgumentError } from 'commander';
 import { parsePayload, type Payload } from './payload.js';
+import { namesToText } from './profiling-tools.js';
 
 /** What was asked for; `undefined` leaves the choice to the bench. */
 export interface BenchOptions {
@@ -108,7 +109,7 @@ export function parseOptions(args: readonly string[], names: readonly string[]):
   const raw = command.opts<Raw>();
   const [bench] = command.args;
   if (bench !== undefined && !names.includes(bench)) {
-    const known = `benches: ${names.join(', ')}`;
+    const known = `benches: ${namesToText(names)}`;
     return { kind: 'text', text: `no bench is called ${bench}; ${known}\n`, exitCode: 1 };
   }
   const isHeadline = bench === undefined && raw.smoke !== true && raw.list !== true;
@@ -148,7 +149,7 @@ function resolve(bench: string | undefined, raw: Raw): BenchOptions {
 function makeCommand(names: readonly string[]): Command {
   return new Command('bench')
     .description('Measures scalebus, the bare sockets and other systems in one run.')
-    .argument('[bench]', `one of ${names.join(', ')} (${headlineName})`)
+    .argument('[bench]', `one of ${namesToText(names)} (${headlineName})`)
     .option('--peers <names>', 'whom to compare with, by name or family, or all (limit)', words)
     .option('--no-ours', 'leave scalebus out')
     .option('--payload <size>', 'iot, or bytes such as 100, 1KiB, 15MiB', payload)
@@ -167,7 +168,7 @@ function makeCommand(names: readonly string[]): Command {
     .option('--smoke', 'scalebus and the limit only, short: checks answers, judges no time')
     .option('--profile <folder>', 'write CPU profiles of the measured processes there; the run is not kept')
     .option('--node-flags <flags>', 'flags of Node for every measured process; the run is not kept')
-    .option('--list', 'list benches and contenders')
+    .option('--list', 'list benches, profiling tools and contenders')
     .helpOption('--help', 'show this');
 }
 

@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { goals as mainGoals } from '../goals.js';
+import { splitTools } from '../profiling-tools.js';
 import { rootDir } from './paths.js';
 import { chartPath, comparisonChart, comparisonText, ordinaryText, tradeText } from './comparison.js';
 import { digestText, withDigest } from './digest.js';
@@ -50,7 +51,8 @@ export function makeReport(input: ReportInput): ReportFile[] {
 }
 
 function overviewText({ lines, benches }: ReportInput): string {
-  const rows = benches.map(({ name, summary }) => {
+  const { benchmarks, tools } = splitTools(benches, ({ name }) => name);
+  const rows = benchmarks.map(({ name, summary }) => {
     const { size } = new Set(lines.flatMap((line) => (line.bench === name && line.kind === 'figure' ? line.case : [])));
     const hasSection = lines.some(({ bench }) => bench === name);
     return [
@@ -73,6 +75,13 @@ function overviewText({ lines, benches }: ReportInput): string {
     '`npm run bench -- all --suites NAME` measures one of these, and rewrites the pages.',
     markdown(['name', 'what it measures', 'cases with figures'], rows, 2),
     '[Membership](membership/README.md), [failover times](../docs/internals/fault-tests.md#times) and [reconnect storms](../docs/internals/plant.md#reconnect-storms) have pages of their own.',
+    '## Profiling tools',
+    'These show where the time or the memory of one feature goes. A release publishes no figures for them, and they are not among the goals of the results. `npm run bench -- NAME` runs one.',
+    markdown(
+      ['name', 'what it measures'],
+      tools.map(({ name, summary }) => [`\`${name}\``, summary]),
+      2,
+    ),
   ];
   return `${parts.join('\n\n')}\n`;
 }

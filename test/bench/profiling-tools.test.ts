@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { benches } from '../../bench/catalogue.js';
+import { goals } from '../../bench/goals.js';
+import { rootDir } from '../../bench/harness/paths.js';
+import { makeReport } from '../../bench/harness/report.js';
+import { type BenchOptions, parseOptions } from '../../bench/options.js';
+import { others } from '../../bench/others.js';
+import { profilingTools } from '../../bench/profiling-tools.js';
+import { chooseSuites, suites } from '../../bench/suites.js';
+import { typescriptFlags } from '../integration/process-fixture.js';
+
+const names = ['all', ...[...benches, ...others].map(({ name }) => name)];
+
+describe('the profiling tools', () => {
+  it('have no goals on the page', () => {
+    assert.deepEqual(
+      goals.filter(({ bench }) => profilingTools.includes(bench)),
+      [],
+    );
+  });
+
+  it('are listed apart by --list', () => {
+    const args = [...typescriptFlags, 'bench/main.ts', '--list'];
+    const { stdout } = spawnSync(process.execPath, args, { cwd: rootDir, encoding: 'utf8' });
+    const [benchmarks = '', tools = ''] = stdout.split('\n\n');
+    assertApart(findAll(benchmarks, /^ *([\w-]+) {2}/gm), findAll(tools, /^ *([\w-]+) {2}/gm));
+  });
+
+  it('are listed apart by --help, and after an unknown name', () => {
+    for (const word of ['--help', 'unknown']) {
+      const parsed = parseOptions([word], names);
+      assert.equal(parsed.kind, 'text');
+      const [, benchmarks = '', tools = ''] = /(all,[^;]+);\s+profiling\s+tools:([^(]+)/.exec(parsed.text) ?? [];
+      assertApart(findAll(benchmarks, /([\w-]+)/g), findAll(tools, /([\w-]+)/g));
+    }
+  });
+
+  it('have a table of their own in the overview', () => {
+    const files = makeReport({ lines: [], benches: suites, entries: [], versions: {} });
+    const overview = files.find(({ path }) => path === 'README.md')?.text ?? '';
+    const [benchmarks = '', tools = ''] = overview.split('## Profiling tools');
+    assertApart(findAll(benchmarks, /^\| `([\w-]+)`/gm), findAll(tools, /^\| `([\w-]+)`/gm));
+  });
+
+  it('keep their commands: by name, with --suites, and as a part of all', () => {
+    const choose = (...args: string[]): string[] => chooseSuites(parse(args)).map(({ name }) => name);
+    for (const name of profilingTools) {
+      assert.equal(parse([name]).bench, name);
+      assert.deepEqual(choose('all', '--suites', name), [name]);
+      assert.ok(choose('all').includes(name), name);
+    }
+  });
+});
+
+function parse(args: readonly string[]): BenchOptions {
+  const parsed = parseOptions(args, names);
+  assert.equal(parsed.kind, 'run');
+  return parsed.options;
+}
+
+function findAll(text: string, pattern: RegExp): string[] {
+  return Array.from(text.matchAll(pattern), ([, name = '']) => name);
+}
+
+function assertApart(benchmarks: readonly string[], tools: readonly string[]): void {
+  assert.ok(benchmarks.includes('rpc'));
+  assert.ok(!benchmarks.some((name) => profilingTools.includes(name)));
+  assert.deepEqual(tools.toSorted(), profilingTools.toSorted());
+}
