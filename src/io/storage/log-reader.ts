@@ -28,6 +28,7 @@ interface Place {
 /** Reads a log from its files. Between two calls of `next` it keeps an open file and a place in it, no records. */
 export class SegmentLogReader implements LogReader {
   readonly #log: ReadableLog;
+  readonly #findFirst: () => number;
   #position: number;
   #place: Place | undefined;
   #isReading = false;
@@ -35,8 +36,10 @@ export class SegmentLogReader implements LogReader {
   /** The first read goes to the disk, because a new reader may be looking for damage. */
   #isFollowing = false;
 
-  constructor(log: ReadableLog, from: number) {
+  /** `findFirst` returns the oldest record that this reader may see. The files MUST have it. */
+  constructor(log: ReadableLog, from: number, findFirst = (): number => log.first) {
     this.#log = log;
+    this.#findFirst = findFirst;
     this.#position = from;
   }
 
@@ -72,7 +75,8 @@ export class SegmentLogReader implements LogReader {
   async #next(maxBytes: number): Promise<readonly LogBatch[]> {
     const log = this.#log;
     while (!this.#isClosed) {
-      if (this.#position < log.first) return [this.#gapTo(log.first, 'removed')];
+      const first = this.#findFirst();
+      if (this.#position < first) return [this.#gapTo(first, 'removed')];
       if (this.#position >= log.end) {
         await log.more();
         continue;

@@ -62,18 +62,19 @@ export interface LogOptions {
    * disk refuses records already. It must not throw. @defaultValue always yes
    */
   readonly mayDrop?: (next: number, isFull: boolean) => boolean;
-  /**
-   * @internal The limits of a grace period. Records within them stay in the files although `first` passes them, and the next opening has them
-   * again. With `isReadable`, the limits of the log do not pass them either. With `allowsTrim`, `trim` deletes while no record is hidden.
-   */
-  readonly findGrace?: () =>
-    | (Pick<LogRetention, 'ageMs' | 'bytes' | 'records'> & {
-        readonly isReadable: boolean;
-        readonly allowsTrim: boolean;
-      })
-    | undefined;
+  /** @internal Returns the grace period that the log is in now. */
+  readonly findGrace?: () => LogGrace | undefined;
   /** @internal Asked on a full disk. With true, the log takes records all the same, because they lead to more space. */
   readonly usesReserve?: () => boolean;
+}
+
+/**
+ * @internal The limits of a grace period. Records within them stay in the files although `first` passes them, and the next opening has them
+ * again. With `isReadable`, the limits of the log do not pass them either. With `allowsTrim`, `trim` deletes while no record is hidden.
+ */
+export interface LogGrace extends Pick<LogRetention, 'ageMs' | 'bytes' | 'records'> {
+  readonly isReadable: boolean;
+  readonly allowsTrim: boolean;
 }
 
 /**
@@ -105,6 +106,10 @@ export interface Log {
   readonly life: number;
   /** Sequence of the oldest record that can be read; equals `end` when there is none. */
   readonly first: number;
+  /** @internal Sequence of the oldest record that the log keeps. The records from here to `first` are hidden during a grace period. */
+  readonly keptFrom: number;
+  /** @internal What `findGrace` returned when the log last applied its limits, or when it was opened. */
+  readonly grace: LogGrace | undefined;
   /** Readers see the records before this one: those that are stored as the log's durability asks. */
   readonly end: number;
   /** The sequence that the next record gets. */
@@ -140,6 +145,8 @@ export interface Log {
 
   /** Reads from a sequence on: first what is there, then what comes. Before `first` it begins with a gap. Any number may read at once. */
   read(from: number): LogReader;
+  /** @internal Like `read`, but it includes the hidden records, so its gap ends at `keptFrom`. */
+  readKept(from: number): LogReader;
   /** About how many bytes the records from a sequence on take on the disk; 0 only when there are none. */
   bytesFrom(sequence: number): number;
   /** The sequence of the first record that was appended at this time or later; `next` when there is none. */

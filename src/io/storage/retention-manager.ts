@@ -2,7 +2,7 @@ import { cautiousMs } from '../../base/time/cautious-time.js';
 import { lagMsMax } from '../../base/time/clock-check.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
-import type { LogHold, LogRetention } from './log.js';
+import type { LogGrace, LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
@@ -25,6 +25,7 @@ export class RetentionManager {
   #endedMs: WeakMap<Segment, number> | undefined;
   #first: number;
   #keptFrom: number;
+  #grace: LogGrace | undefined;
   #isFull = false;
 
   constructor(log: LogContext, first: number, writer: Pick<LogWriter, 'storedNext'>) {
@@ -34,6 +35,7 @@ export class RetentionManager {
     this.#retention = log.options.retention;
     this.#first = first;
     this.#keptFrom = first;
+    this.#grace = log.options.findGrace?.();
   }
 
   /** Sequence of the oldest record that can be read. */
@@ -44,6 +46,11 @@ export class RetentionManager {
   /** Where the next opening begins. It lies before `first` only during a grace period. */
   get keptFrom(): number {
     return this.#keptFrom;
+  }
+
+  /** See `Log.grace`. */
+  get grace(): LogGrace | undefined {
+    return this.#grace;
   }
 
   /** True when the log has reached `bytesMax` and may delete nothing. */
@@ -107,6 +114,7 @@ export class RetentionManager {
       nowMs,
     };
     const grace = this.#log.options.findGrace?.();
+    this.#grace = grace;
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#keptFrom });
     let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
     // A hold may lie before the first record.

@@ -9,6 +9,7 @@ import type {
   CleanedRecords,
   Durability,
   Log,
+  LogGrace,
   LogHold,
   LogLoss,
   LogReader,
@@ -129,6 +130,14 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#retention.first;
   }
 
+  get keptFrom(): number {
+    return this.#retention.keptFrom;
+  }
+
+  get grace(): LogGrace | undefined {
+    return this.#retention.grace;
+  }
+
   get end(): number {
     return this.#writer.storedNext;
   }
@@ -188,10 +197,17 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   read(from: number): LogReader {
+    return this.#addReader(new SegmentLogReader(this, from));
+  }
+
+  readKept(from: number): LogReader {
+    return this.#addReader(new SegmentLogReader(this, from, () => this.keptFrom));
+  }
+
+  #addReader(reader: SegmentLogReader): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     // It may read only up to now, and must not wait for the tick to get there.
     if (this.#writer.isHolding) this.#beginTurn();
-    const reader = new SegmentLogReader(this, from);
     (this.#readers ??= new Set()).add(reader);
     return reader;
   }

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { findTenant } from '../../base/tenant-names.js';
 import type { DataOwners } from '../../host/data-owners.js';
-import type { LogOptions, Logs } from '../../io/storage/log.js';
+import type { LogGrace, Logs } from '../../io/storage/log.js';
 import type { StreamDefinition } from './api.js';
 import { findRetentionLoss } from './api/retention-loss.js';
 import { logName } from './definition.js';
@@ -46,6 +46,11 @@ export class StreamOwners {
     return this.#owners.stillExists(`stream/${stream}`);
   }
 
+  /** True if this node keeps no hidden records, because it needs the space. */
+  isDiskLow(): boolean {
+    return this.#owners.isDiskLow();
+  }
+
   /** To call before a new definition is stored. */
   noteChange(stream: string, before: StreamDefinition, after: StreamDefinition): void {
     const nowMs = this.#clock.now();
@@ -69,20 +74,24 @@ export class StreamOwners {
     return stream !== undefined && this.isShrinking(stream);
   };
 
-  /** Returns logs that follow the resources of their streams. */
+  /** Returns logs that follow the resources of their streams. A follower passes its leader's grace period as `findGrace`, and that one comes first. */
   wrap(logs: Logs): Logs {
     const open: Logs['open'] = (name, options) => {
       if (!name.startsWith(logName(''))) return logs.open(name, options);
       const stream = name.slice(logName('').length);
       // A history keeps its own grace period, so that erasures stay immediate. It deletes by writing a commit.
       const part = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(stream)?.[1];
-      if (part === undefined) return logs.open(name, { ...options, findGrace: () => this.#findGrace(stream) });
-      return logs.open(name, { ...options, usesReserve: () => part === 'commits' && this.isShrinking(stream) });
+      if (part !== undefined) {
+        return logs.open(name, { ...options, usesReserve: () => part === 'commits' && this.isShrinking(stream) });
+      }
+      const findGrace = (): LogGrace | undefined =>
+        this.isDiskLow() ? undefined : (options?.findGrace?.() ?? this.#findGrace(stream));
+      return logs.open(name, { ...options, findGrace });
     };
     return { open, list: () => logs.list(), remove: (name) => logs.remove(name) };
   }
 
-  #findGrace(stream: string): ReturnType<NonNullable<LogOptions['findGrace']>> {
+  #findGrace(stream: string): LogGrace | undefined {
     const limits = this.#owners.findEarlierLimits(listLimitingIds(stream));
     if (limits === undefined) return undefined;
     // A bridge would pass hidden messages for good, so it goes on sending them.

@@ -1,5 +1,5 @@
 import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
-import type { LogBatch } from '../../../io/storage/log.js';
+import type { LogBatch, LogGrace } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import type { CopyNames } from '../stream-directory.js';
@@ -118,16 +118,20 @@ export interface CopyStart {
   readonly holder: string;
   /** See `HeldStream.run`. Earlier releases leave it out. */
   readonly run?: string;
+  /** The follower's disk is low, so it would delete hidden records at once. Earlier releases leave it out, and never send such records. */
+  readonly skipsHidden?: true;
 }
 
 /** What is new at the leader. */
 export interface CopyUpdate {
   readonly stream: string;
   readonly session: string;
-  /** The oldest record that the leader keeps. */
+  /** The oldest record that the leader shows to readers. During a grace period, `batches` may have older ones. */
   readonly first: number;
-  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the leader delete more. Earlier releases leave it out. */
+  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the leader delete more, or if records are hidden. Earlier releases leave it out. */
   readonly released?: number;
+  /** The grace period of the leader's log. The follower's copy of the resources may not have it yet. Earlier releases leave it out, and ignore it. */
+  readonly grace?: LogGrace | undefined;
   readonly batches: readonly LogBatch[];
   /** Consumers and positions. The first update of a session has all of them. */
   readonly changes: readonly StateChange[];

@@ -33,6 +33,9 @@ export class CopySender {
   #terms: readonly Term[] | undefined;
   #confirmed: ConfirmedMark | undefined;
   #first = 0;
+  #hasGrace = false;
+  /** See `CopyStart.skipsHidden`. */
+  #skipsHidden = false;
   /** Set during a call with the long timeout. */
   #patientSinceMs: number | undefined;
 
@@ -48,6 +51,7 @@ export class CopySender {
   get isBehind(): boolean {
     const { log, row } = this.#held;
     if (this.#terms !== row.terms || this.#confirmed !== row.confirmed) return true;
+    if (this.#hasGrace !== (log.grace !== undefined)) return true;
     return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
   }
 
@@ -71,14 +75,15 @@ export class CopySender {
       throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
     }
     this.next = start.next;
+    this.#skipsHidden = start.skipsHidden === true;
     return start;
   }
 
   /** Sends one update. What comes meanwhile goes together in the next one. */
   async send(isPatient: boolean): Promise<void> {
-    const { log, repairs } = this.#held;
+    const { log } = this.#held;
     // `end` covers only stored records. So a follower that has more proves that the disk of this leader has lost some.
-    const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
+    const batches = this.next < log.end ? await (this.#reader ??= this.#openReader()).next(updateBytes) : [];
     const next = batches.at(-1)?.next ?? this.next;
     invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
     // A term that only a follower has would give two identities to the same records.
@@ -88,14 +93,16 @@ export class CopySender {
     }
     const { stream, terms, confirmed } = this.#held.row;
     const { revision } = this.#state;
-    const { first } = log;
+    const { first, keptFrom, grace } = log;
     const changes = [...this.#changes.values()];
     this.#changes.clear();
     await this.#beginCall(isPatient).update({
       stream,
       session: this.#session,
       first,
-      released: this.#held.released,
+      // A follower would delete released records, although the leader only hides them.
+      released: Math.min(this.#held.released, keptFrom),
+      grace,
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,
       terms: terms === this.#terms ? undefined : terms,
@@ -107,11 +114,18 @@ export class CopySender {
     this.#terms = terms;
     this.#confirmed = confirmed;
     this.#first = first;
+    this.#hasGrace = grace !== undefined;
   }
 
   close(): void {
     this.#state.collectors.delete(this.#changes);
     this.#reader?.close();
+  }
+
+  /** A log has no holes, so a follower that gets a gap in place of hidden records must delete all its older ones. */
+  #openReader(): LogReader {
+    const { repairs } = this.#held;
+    return this.#skipsHidden ? repairs.read(this.next) : repairs.readKept(this.next);
   }
 
   #beginCall(isPatient: boolean): CopyPeer {

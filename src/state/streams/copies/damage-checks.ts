@@ -33,7 +33,7 @@ export class BackgroundCheck {
     const { clock, logger } = this.#parts;
     try {
       const { log, repairs } = this.#held;
-      const left = this.#left ?? { first: log.first, next: log.end };
+      const left = this.#left ?? { first: log.keptFrom, next: log.end };
       const { next, damaged } = await repairs.check(left, stepBytes);
       this.#hasFoundDamage ||= damaged.length > 0;
       this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
@@ -75,7 +75,7 @@ export class SuccessorCheck {
 
   async #stepAt(node: string): Promise<boolean> {
     const { log, row } = this.#held;
-    const first = this.#checked.get(node) ?? log.first;
+    const first = this.#checked.get(node) ?? log.keptFrom;
     if (first >= log.end) return true;
     if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
       this.#tellOfEarlier(node);

@@ -10,7 +10,7 @@ import {
   type TermHistory,
 } from '../machine/term-history.js';
 import { toNextId } from '../machine/removal-history.js';
-import type { Log, LogHold } from '../../../io/storage/log.js';
+import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js';
@@ -93,6 +93,8 @@ export class HeldStream {
   readonly #mayDropAlone: (isFull: boolean) => boolean;
   /** The oldest record of the leader, as its last update said. */
   #leaderFirst = 0;
+  /** See `CopyUpdate.grace`. */
+  #leaderGrace: LogGrace | undefined;
   /** The last call of `keepFrom`. It outlasts an opening. */
   #keptFrom = 0;
   /** This node has deleted records for its disk, and has had little space since. */
@@ -163,6 +165,7 @@ export class HeldStream {
     this.#log = await this.#parts.logs.open(logName(stream), {
       ...toLogOptions(definition, this.#parts.ownCopies !== undefined),
       mayDrop: (next, isFull) => this.#mayDrop(next, isFull),
+      findGrace: () => this.#leaderGrace,
     });
     const log = this.#log;
     // A grace period may have kept what an earlier definition has released.
@@ -244,6 +247,7 @@ export class HeldStream {
     this.#writer?.release();
     this.#writer = undefined;
     this.#leaderFirst = 0;
+    this.#leaderGrace = undefined;
     const results = await Promise.allSettled([log?.close(), repairs?.close()]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
@@ -326,6 +330,7 @@ export class HeldStream {
   apply(update: CopyUpdate, isFirst: boolean): Promise<void> {
     // First, because a full disk refuses the rest until it has deleted these records.
     this.#leaderFirst = update.first;
+    this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
     if (!isFileStream(this.#row.stream) || this.#isCopy()) return this.#store(update, isFirst);
     return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));

@@ -153,7 +153,7 @@ export class InSyncList {
     const [copy, ...others] = names;
     const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
     const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...partners };
-    await held.save({ terms: addTerm(row.terms, term, log.first) });
+    await held.save({ terms: addTerm(row.terms, term, log.keptFrom) });
     this.requireLeading();
   }
 

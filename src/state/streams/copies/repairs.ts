@@ -48,13 +48,18 @@ export class Repairs {
 
   /** Reads the stream, and repairs damage on the way. A gap stays where no replica that answers has the records. */
   read(from: number): LogReader {
-    return this.#read(from, (damage) => this.#fetch(damage));
+    return this.#mend(this.#log.read(from), (damage) => this.#fetch(damage));
+  }
+
+  /** Like `read`, but with the records that a grace period hides. Replicas exchange these too, because any of them may lead after a rollback. */
+  readKept(from: number): LogReader {
+    return this.#mend(this.#log.readKept(from), (damage) => this.#fetch(damage));
   }
 
   /** Like `read`, but a gap comes only when no node that may have the records is away, or after a long wait. */
   readPatiently(from: number): LogReader {
     const { clock } = this.#parts;
-    return this.#read(from, async (damage) => {
+    return this.#mend(this.#log.read(from), async (damage) => {
       for (;;) {
         const isComplete = !this.#isReplicaAway(damage);
         const batches = await this.#fetch(damage);
@@ -65,11 +70,11 @@ export class Repairs {
     });
   }
 
-  /** Resolves with the first batches of a range as this node has them, without asking others. */
+  /** Resolves with the first batches of a range as this node has them, hidden or not, without asking others. */
   async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
     const limit = Math.min(next, this.#log.end);
     if (first >= limit) return [];
-    const reader = this.#read(first, (damage) => Promise.resolve([damageAt(damage)]));
+    const reader = this.#mend(this.#log.readKept(first), (damage) => Promise.resolve([damageAt(damage)]));
     try {
       return batchesBefore(await reader.next(updateBytes), limit);
     } finally {
@@ -81,7 +86,7 @@ export class Repairs {
   async check({ first, next }: SequenceRange, bytesMax: number): Promise<CheckedRange> {
     const limit = Math.min(next, this.#log.end);
     const damaged: SequenceRange[] = [];
-    const reader = this.read(first);
+    const reader = this.readKept(first);
     try {
       for (let bytes = 0; reader.position < limit && bytes < bytesMax;) {
         const batches = await reader.next(Math.min(bytesMax, updateBytes));
@@ -99,7 +104,7 @@ export class Repairs {
 
   /** Deletes the repairs of records that the stream does not keep any more. */
   async trim(): Promise<void> {
-    const { first } = this.#log;
+    const { keptFrom: first } = this.#log;
     if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
     if (this.#all.every(({ next }) => next > first)) return;
     await this.#withLog(async (log) => {
@@ -131,9 +136,9 @@ export class Repairs {
     return this.#stream.row.repairs ?? [];
   }
 
-  #read(from: number, findElsewhere: (damage: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
+  #mend(reader: LogReader, findElsewhere: (damage: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
     const isCleaned = this.#stream.row.definition.retention?.eventsPerTopic !== undefined;
-    return new MendingReader(this.#log.read(from), isCleaned, async ({ first, next }) => {
+    return new MendingReader(reader, isCleaned, async ({ first, next }) => {
       const stored = await this.#readStored({ first, next });
       if (stored.length > 0 || this.#isClosed) return stored;
       const later = this.#all.filter((repair) => repair.first > first);

@@ -83,7 +83,8 @@ export class StreamMerger {
 
   async #scan(log: Log): Promise<void> {
     await log.stored();
-    await scanLog(log, this.fork, ({ origin }) => {
+    // A rollback would show a record twice if an earlier merge of it is hidden now.
+    await scanLog({ end: log.end, read: (from) => log.readKept(from) }, this.fork, ({ origin }) => {
       if (origin !== undefined) this.addOrigin(origin);
     });
   }

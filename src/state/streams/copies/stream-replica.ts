@@ -187,7 +187,8 @@ export class StreamReplica {
       this.#standby?.stop();
       this.#endVacancy();
       this.#session = { id: session, home: leader, isNew: true };
-      return { next: this.#held.log.next, holder: this.row.holder, run: this.#held.run };
+      const start = { next: this.#held.log.next, holder: this.row.holder, run: this.#held.run };
+      return this.#parts.local.owners?.isDiskLow() === true ? { ...start, skipsHidden: true } : start;
     });
   }
 
@@ -429,7 +430,7 @@ export class StreamReplica {
     const isDoubtful =
       entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
-    const terms = addTerm(this.row.terms, term, held.log.first);
+    const terms = addTerm(this.row.terms, term, held.log.keptFrom);
     await held.save({ terms, mended: this.#parts.store.damageId });
     held.noteTakeOver();
     this.#hasDiskFailed = false;

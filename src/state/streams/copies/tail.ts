@@ -62,7 +62,7 @@ async function handIn(held: HeldStream, handover: Handover, { store, peer }: Cop
   const { home: leader, status, fork, check } = handover;
   const consumers = [...store.table(`consumers/${row.stream}`).entries()];
   const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
-  const reader = repairs.read(fork);
+  const reader = repairs.readKept(fork);
   try {
     while (reader.position < log.end) {
       check();

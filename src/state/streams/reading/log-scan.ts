@@ -4,7 +4,11 @@ import type { Log, RecordBatch } from '../../../io/storage/log.js';
 const scanBytes = 1024 * 1024;
 
 /** Passes all batches that a log has now, from a sequence on, to `see`. */
-export async function scanLog(log: Log, from: number, see: (batch: RecordBatch) => void): Promise<void> {
+export async function scanLog(
+  log: Pick<Log, 'end' | 'read'>,
+  from: number,
+  see: (batch: RecordBatch) => void,
+): Promise<void> {
   const { end } = log;
   const reader = log.read(from);
   try {
