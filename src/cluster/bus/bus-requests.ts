@@ -21,8 +21,6 @@ import { OpenRequest, type RequestTarget } from './open-request.js';
 import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import {
-  callerOption,
-  type CallerRequestOptions,
   checkRequestManyOptions,
   checkRequestOptions,
   packedOption,
@@ -117,13 +115,11 @@ export class BusRequests {
   async *#readAnswers(
     topic: string,
     value: unknown,
-    options: CallerRequestOptions,
+    options: BusRequestManyOptions,
     closed: CancelToken,
   ): AsyncGenerator<BusEvent, void> {
     checkRequestManyOptions(options);
-    const start = (leftMs: number): OpenRequest =>
-      this.#start(topic, value, { ...options, timeoutMs: Math.min(options.timeoutMs ?? requestTimeoutMs, leftMs) });
-    const pending = options[callerOption]?.(start) ?? this.#start(topic, value, options);
+    const pending = this.#start(topic, value, options);
     closed.listen(() => pending.stop());
     let answered = false;
     try {

@@ -1,9 +1,7 @@
 import { areSound } from '../rpc/context-meta.js';
-import { captureEntry } from '../rpc/emit-in.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
 import { requestTimeoutMs } from './bus-requests.js';
 import type { BusRequestOptions, EventBus } from './event-bus.js';
-import { callerOption, type CallerRequestOptions } from './publish-options.js';
 
 /** The view of a bus for a program that uses contexts. What it sends has the current context; what built-in modules send has none. */
 export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBus {
@@ -13,11 +11,6 @@ export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBu
     // A signal would replace the token.
     const signal = options.cancel === undefined ? contexts.joinSignal(options.signal) : undefined;
     return { ...contexts.addHeaders(options), timeoutMs, ...(signal && { signal }) };
-  };
-  const withCaller = (options: CallerRequestOptions): CallerRequestOptions => {
-    if (!areSound(options) || contexts.current() === undefined) return options;
-    const enter = captureEntry();
-    return { ...options, [callerOption]: (start) => enter(() => start(contexts.limitMs(Infinity))) };
   };
   return {
     get tracing() {
@@ -30,7 +23,7 @@ export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBu
     publishMany: (topic, values, options = {}) => bus.publishMany(topic, values, contexts.addHeaders(options)),
     publishFrom: (topic, source, options = {}) => bus.publishFrom(topic, source, contexts.addHeaders(options)),
     request: (topic, value, options = {}) => bus.request(topic, value, toAsked(options)),
-    requestMany: (topic, value, options = {}) => bus.requestMany(topic, value, withCaller(toAsked(options))),
+    requestMany: (topic, value, options = {}) => bus.requestMany(topic, value, toAsked(options)),
     subscribe: bus.subscribe.bind(bus),
     respond: bus.respond.bind(bus),
     observe: bus.observe.bind(bus),

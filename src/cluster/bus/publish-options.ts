@@ -14,14 +14,6 @@ export interface PackedPublishOptions extends PublishOptions {
   readonly [packedOption]?: Uint8Array | undefined;
 }
 
-/** An option of `requestMany`, whose request begins at the first read. It runs `start` in the context of the caller, with the time that is left. */
-export const callerOption: unique symbol = Symbol('caller');
-
-/** See `callerOption`. */
-export interface CallerRequestOptions extends BusRequestManyOptions {
-  readonly [callerOption]?: <Result>(start: (leftMs: number) => Result) => Result;
-}
-
 /** The bytes of `packedOption`, unless a hook may have changed the value. */
 export function findPackedOption(options: PackedPublishOptions, hooks: BusHooks): Uint8Array | undefined {
   return hooks.onPublish === undefined ? options[packedOption] : undefined;

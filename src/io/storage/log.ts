@@ -106,10 +106,10 @@ export interface Log {
   readonly life: number;
   /** Sequence of the oldest record that can be read; equals `end` when there is none. */
   readonly first: number;
-  /** @internal Sequence of the oldest record that the log keeps. The records from here to `first` are hidden during a grace period. */
-  readonly keptFrom: number;
+  /** @internal The logs of a program have no grace period and lack this member, so use `keptFromOf`. */
+  readonly keptFrom?: number;
   /** @internal What `findGrace` returned when the log last applied its limits, or when it was opened. */
-  readonly grace: LogGrace | undefined;
+  readonly grace?: LogGrace | undefined;
   /** Readers see the records before this one: those that are stored as the log's durability asks. */
   readonly end: number;
   /** The sequence that the next record gets. */
@@ -145,8 +145,8 @@ export interface Log {
 
   /** Reads from a sequence on: first what is there, then what comes. Before `first` it begins with a gap. Any number may read at once. */
   read(from: number): LogReader;
-  /** @internal Like `read`, but it includes the hidden records, so its gap ends at `keptFrom`. */
-  readKept(from: number): LogReader;
+  /** @internal The logs of a program lack this member too, so use the function `readKept`. */
+  readKept?(from: number): LogReader;
   /** About how many bytes the records from a sequence on take on the disk; 0 only when there are none. */
   bytesFrom(sequence: number): number;
   /** The sequence of the first record that was appended at this time or later; `next` when there is none. */

@@ -37,10 +37,6 @@ export class ConfirmedLog extends OwnLog {
     return new ConfirmedReader(super.read(from), this.#confirmations);
   }
 
-  override readKept(from: number): LogReader {
-    return new ConfirmedReader(super.readKept(from), this.#confirmations);
-  }
-
   /** See `Repairs.readPatiently`. Its wait is no sign of a hanging disk. */
   readPatiently(from: number): LogReader {
     return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);

@@ -1,6 +1,7 @@
 import { invariant } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
+import { keptFromOf } from '../../../io/storage/hidden-records.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
@@ -93,7 +94,7 @@ export class CopySender {
     }
     const { stream, terms, confirmed } = this.#held.row;
     const { revision } = this.#state;
-    const { first, keptFrom, grace } = log;
+    const { first, grace } = log;
     const changes = [...this.#changes.values()];
     this.#changes.clear();
     await this.#beginCall(isPatient).update({
@@ -101,7 +102,7 @@ export class CopySender {
       session: this.#session,
       first,
       // A follower would delete released records, although the leader only hides them.
-      released: Math.min(this.#held.released, keptFrom),
+      released: Math.min(this.#held.released, keptFromOf(log)),
       grace,
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,

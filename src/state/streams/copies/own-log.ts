@@ -3,7 +3,6 @@ import type {
   CleanedRecords,
   Durability,
   Log,
-  LogGrace,
   LogHold,
   LogLoss,
   LogReader,
@@ -48,14 +47,6 @@ export class OwnLog implements Log {
     return this.#log.first;
   }
 
-  get keptFrom(): number {
-    return this.#log.keptFrom;
-  }
-
-  get grace(): LogGrace | undefined {
-    return this.#log.grace;
-  }
-
   get next(): number {
     return this.#log.next;
   }
@@ -83,10 +74,6 @@ export class OwnLog implements Log {
         reader.position < this.#log.end ? this.#trouble.watch(reader.next(maxBytes)) : reader.next(maxBytes),
       close: () => reader.close(),
     };
-  }
-
-  readKept(from: number): LogReader {
-    return this.#repairs.readKept(from);
   }
 
   trim(before: number): void {

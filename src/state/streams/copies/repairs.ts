@@ -2,6 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { Listeners } from '../../../base/listeners.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { waitFor } from '../../../base/time/waiting.js';
+import { keptFromOf, readKept } from '../../../io/storage/hidden-records.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
 import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
 import { repairsLogName } from '../definition.js';
@@ -53,7 +54,7 @@ export class Repairs {
 
   /** Like `read`, but with the records that a grace period hides. Replicas exchange these too, because any of them may lead after a rollback. */
   readKept(from: number): LogReader {
-    return this.#mend(this.#log.readKept(from), (damage) => this.#fetch(damage));
+    return this.#mend(readKept(this.#log, from), (damage) => this.#fetch(damage));
   }
 
   /** Like `read`, but a gap comes only when no node that may have the records is away, or after a long wait. */
@@ -74,7 +75,7 @@ export class Repairs {
   async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
     const limit = Math.min(next, this.#log.end);
     if (first >= limit) return [];
-    const reader = this.#mend(this.#log.readKept(first), (damage) => Promise.resolve([damageAt(damage)]));
+    const reader = this.#mend(readKept(this.#log, first), (damage) => Promise.resolve([damageAt(damage)]));
     try {
       return batchesBefore(await reader.next(updateBytes), limit);
     } finally {
@@ -104,7 +105,7 @@ export class Repairs {
 
   /** Deletes the repairs of records that the stream does not keep any more. */
   async trim(): Promise<void> {
-    const { keptFrom: first } = this.#log;
+    const first = keptFromOf(this.#log);
     if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
     if (this.#all.every(({ next }) => next > first)) return;
     await this.#withLog(async (log) => {

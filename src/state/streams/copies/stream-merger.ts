@@ -1,3 +1,4 @@
+import { readKept } from '../../../io/storage/hidden-records.js';
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
 import { findTerm, type Term } from '../machine/term-history.js';
@@ -84,7 +85,7 @@ export class StreamMerger {
   async #scan(log: Log): Promise<void> {
     await log.stored();
     // A rollback would show a record twice if an earlier merge of it is hidden now.
-    await scanLog({ end: log.end, read: (from) => log.readKept(from) }, this.fork, ({ origin }) => {
+    await scanLog({ end: log.end, read: (from) => readKept(log, from) }, this.fork, ({ origin }) => {
       if (origin !== undefined) this.addOrigin(origin);
     });
   }

@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { hostOf } from '../../../src/host/host-of.js';
+import { type ClusterNode, createNode, type Log, type NodeOptions, type NodeStorage } from '../../../src/index.js';
+import { eventually } from '../../integration/process-fixture.js';
+import { joinTimeoutMs } from '../../patient-join.js';
+
+/** The members of our own logs that the declarations of the package leave out. */
+const internalMembers = new Set<string | symbol>(['keptFrom', 'grace', 'readKept']);
+
+function withPublicMembers(log: Log): Log {
+  return new Proxy(log, {
+    get: (target, name) => {
+      const value: unknown = internalMembers.has(name) ? undefined : Reflect.get(target, name);
+      return typeof value === 'function' ? (value.bind(target) as unknown) : value;
+    },
+  });
+}
+
+describe('a stream on logs that a program implements', () => {
+  const nodes: ClusterNode[] = [];
+  let folder: string;
+
+  async function start(options: NodeOptions): Promise<ClusterNode> {
+    const node = createNode({ port: 0, seeds: [], logger: false, joinTimeoutMs, ...options });
+    nodes.push(node);
+    await node.start();
+    return node;
+  }
+
+  /** An idle node opens the directory, so that the test needs no implementation of its own. */
+  async function openStorage(name: string): Promise<NodeStorage> {
+    const { logs, state } = hostOf(await start({ data: join(folder, name) })).storage ?? assert.fail();
+    const open: NodeStorage['logs']['open'] = async (log, options) => withPublicMembers(await logs.open(log, options));
+    return { state, logs: { open, list: () => logs.list(), remove: (log) => logs.remove(log) } };
+  }
+
+  before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-own-storage-'))));
+  after(async () => {
+    for (const node of nodes.toReversed()) await node.stop();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('is replicated, although they have only the public members', async () => {
+    const leader = await start({ name: 'a', storage: await openStorage('a') });
+    await start({ name: 'b', storage: await openStorage('b'), seeds: [leader.address] });
+    const stream = await leader.streams.define('orders', { copies: 2 });
+    await eventually('the follower is in sync', async () => (await stream.info()).copy === 'b');
+    for (const value of ['one', 'two']) assert.equal((await stream.append(value)).copies, 2);
+  });
+});
