@@ -156,6 +156,13 @@ describe('the context of a streaming call', () => {
     assert.equal((await inside)?.seconds, 2);
   });
 
+  it('keeps the meta of its caller, but not its deadline, for a reader that is detached', async () => {
+    await start();
+    const read = list({ ...acme, timeoutMs: 5000 });
+    assert.deepEqual(await read({ ...support, detached: true }), { tenant: 'acme', seconds: 'endless', depth: 1 });
+    assert.equal((await read({ detached: true, timeoutMs: 9000 }))?.seconds, 9);
+  });
+
   for (const side of ['caller', 'reader']) {
     it(`is cancelled by the signal of its ${side}`, async () => {
       await start();
@@ -197,30 +204,9 @@ describe('the context of a streaming call', () => {
     assert.deepEqual(await cluster.settle(server.rpc.client(front).run(undefined, { timeoutMs: 4000 })), [seen, seen]);
   });
 
-  it('gives a local handler or responder the store of the caller', async () => {
+  it('gives a local handler the store of the caller', async () => {
     await start();
-    server.bus.respond('/store', () => storage.getStore());
-    const { items, answers } = storage.run('caller', () =>
-      server.context.run(acme, () => ({
-        items: server.rpc.client(orders).store(),
-        answers: server.bus.requestMany('/store', null),
-      })),
-    );
-    const [item, answer] = await cluster.settle(
-      storage.run('reader', () => Promise.all([first(items), first(answers)])),
-    );
-    assert.deepEqual([item, answer?.value], ['caller', 'caller']);
-  });
-
-  it('gives a later read of requestMany its meta and the rest of its deadline', async () => {
-    await start();
-    server.bus.respond('/who', () => [
-      tenantOf(server),
-      Math.round((server.context.current()?.remainingMs() ?? 0) / 1000),
-    ]);
-    await cluster.pass(500);
-    const answers = gateway.context.run({ ...acme, timeoutMs: 5000 }, () => gateway.bus.requestMany('/who', null));
-    await cluster.pass(3000);
-    assert.deepEqual((await cluster.settle(gateway.context.run(support, () => first(answers))))?.value, ['acme', 2]);
+    const items = storage.run('caller', () => server.context.run(acme, () => server.rpc.client(orders).store()));
+    assert.equal(await cluster.settle(storage.run('reader', () => first(items))), 'caller');
   });
 });

@@ -118,7 +118,11 @@ export function planRead(
   if (caller === undefined) return planCall(method, options, Infinity);
   const limited = withReaderLimits(method, options, caller);
   const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
-  const plan = caller.enter(() => planCall(method, limited, Infinity));
+  const { contexts, scope } = method.shared;
+  const planHere = (): CallPlan | ClusterError => planCall(method, limited, Infinity);
+  // A program reads in a detached context so that the stream outlives the deadline and the cancellation of the caller.
+  const isDetached = scope.context?.detachedAt !== undefined && caller.context?.detachedAt === undefined;
+  const plan = caller.enter(() => (isDetached && contexts ? contexts.run({ detached: true }, planHere) : planHere()));
   return plan instanceof ClusterError || plan.depth > readerDepth ? plan : { ...plan, depth: readerDepth + 1 };
 }
 
