@@ -1,4 +1,5 @@
 import { isatty } from 'node:tty';
+import { errorText, readField } from '../base/errors.js';
 import { NodeClock } from '../io/nodejs/node-clock.js';
 import { dropOutputErrors } from '../io/nodejs/print-or-drop.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
@@ -34,8 +35,11 @@ export function createProcessTerminal(command = ''): Terminal {
   const isWatched = process.stdout.isTTY || process.stderr.isTTY;
   // A process whose `scalebus dev` was killed loses its outputs, and shuts down gracefully because its channel closes.
   if (servingCommands.has(command) || isDevChild()) dropOutputErrors();
-  // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
-  else process.stdout.on('error', () => process.exit(exitCodes.done));
+  else {
+    process.stdout.on('error', exitOnOutputError);
+    // Standard error has only notes, so the result is complete without it.
+    process.stderr.on('error', () => undefined);
+  }
   return {
     line: (text) => {
       // A document that goes into a file must stay as it is, because it may be applied again.
@@ -72,4 +76,11 @@ async function confirm(question: string, timeoutMs: number, signal: AbortSignal)
   const { askYesOrNo, isInForeground } = await import('./ask-yes-or-no.js');
   const options = { input: process.stdin, output: process.stderr, terminal: isInForeground(), signal };
   return askYesOrNo(question, timeoutMs, new NodeClock(), options);
+}
+
+/** In `scalebus sub | head -1` the reader ends first, and nothing is left to do. Any other error leaves the output incomplete. */
+function exitOnOutputError(error: unknown): never {
+  if (['EPIPE', 'ECONNRESET', 'EOF'].includes(String(readField(error, 'code')))) process.exit(exitCodes.done);
+  process.stderr.write(`the output cannot be written: ${errorText(error)}\n`);
+  process.exit(exitCodes.failed);
 }

@@ -137,6 +137,11 @@ describe('an output that fails', function suite() {
     await assertSoon('the end of the start', () => read('log').includes('Ctrl-C stops'));
   });
 
+  it('ends a client command with exit code 1 if the disk is full', async () => {
+    start('full disk', [builtCommand(), 'protocol', 'show', 'tasmota']);
+    assert.deepEqual(await exit, [1, null]);
+  });
+
   it('ends a client command with exit code 0, as in scalebus sub | head', async () => {
     const program = `
       import { spawn } from 'node:child_process';
