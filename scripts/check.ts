@@ -8,7 +8,7 @@ import { findUnitTests } from './tests/affected.js';
 import { listChangedFiles } from './tests/changed-files.js';
 import { moveToMainNode } from './tests/main-node.js';
 import { mochaCommand } from './tests/mocha-command.js';
-import { listTestFiles, setOfFile } from './tests/sets.js';
+import { listTestFiles, setOfFile, slowMarker } from './tests/sets.js';
 
 moveToMainNode();
 const [base = 'HEAD'] = process.argv.slice(2);
@@ -23,7 +23,9 @@ const quick = tests.filter((path) => {
   const set = setOfFile(path, readFileSync(path, 'utf8'));
   return set === 'fast' || set === 'docs' || (set === 'medium' && changed.includes(path));
 });
-const slow = tests.filter((path) => !quick.includes(path));
+const hasChangedSlowTests = (path: string): boolean =>
+  changed.includes(path) && readFileSync(path, 'utf8').includes(slowMarker);
+const slow = tests.filter((path) => !quick.includes(path) || hasChangedSlowTests(path));
 
 const steps: (readonly [name: string, command: readonly string[]])[] = [['types', ['npm', 'run', '--silent', 'types']]];
 // Without files, these tools would read the whole checkout.
@@ -34,7 +36,7 @@ if (code.length > 0) {
 }
 console.log(`${changed.length} files have changed since ${base}`);
 const results = await Promise.all(steps.map((step) => run(...step)));
-if (slow.length > 0) console.log(`not run, because they are slow: npx mocha ${slow.join(' ')}`);
+if (slow.length > 0) console.log(`slow tests were not run: npx mocha ${slow.join(' ')}`);
 process.exitCode = results.every(Boolean) ? 0 : 1;
 
 /** Prints one line, and what the command wrote if it failed. Resolves with its success. */

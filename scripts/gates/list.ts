@@ -23,8 +23,8 @@ const basicPackageTests = [
   'test/package/first-example.test.ts',
 ];
 
-/** The tests with real processes that CI runs: the permission matrix, and links to our own nodes and to other RSocket libraries. */
-const basicProcessTests = /^test\/integration\/(?:access|link)\//;
+/** The tests with real processes that CI runs: the permission matrix, links to our nodes and to other RSocket libraries, and outputs that fail. */
+const basicProcessTests = /^test\/integration\/(?:access\/|link\/|failing-output)/;
 
 /** These two servers are small and start quickly, so they stand for all bridges and all external registries. */
 const sampleBridgeTest = 'test/servers/bridge-redis.test.ts';
@@ -60,7 +60,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
     wholeSet('medium', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('reference', 'all cores'),
-    withPreviousRelease({ ...wholeSet('package', 'internet'), command: toCommand('package', basicPackageTests) }),
+    { ...wholeSet('package', 'internet'), name: 'package/basic', command: toCommand('package', basicPackageTests) },
     ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map(withPreviousRelease),
     ...eachFile('processes', 'loopback', (path) => basicProcessTests.test(path)),
     ...listSlowGates().filter(({ name }) => name === 'slow/state' || name === 'slow/cluster'),

@@ -7,15 +7,16 @@ import { posix } from 'node:path';
  */
 export function findUnitTests(changed: readonly string[], tests: readonly string[]): string[] {
   const directories = new Set(tests.map((path) => posix.dirname(path)));
-  const selected = changed.map((path) => {
+  const select = (path: string): string | undefined => {
     if (path.endsWith('.md')) return 'test/docs/links.test.ts';
     if (path.endsWith('.test.ts')) return path;
     let directory = posix.join('test', posix.dirname(path).replace(/^(?:src|test)(?:\/|$)/, ''));
     while (directory !== 'test' && !directories.has(directory)) directory = posix.dirname(directory);
     // The tests at the top are about the whole source.
     return directory === 'test' ? undefined : directory;
-  });
-  return tests.filter((path) => selected.includes(path) || selected.includes(posix.dirname(path)));
+  };
+  const selected = new Set(changed.map(select));
+  return tests.filter((path) => selected.has(path) || selected.has(posix.dirname(path)));
 }
 
 const connectors = 'src/features/bridges/ends';

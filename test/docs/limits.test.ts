@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { fillLimitNumbers, limitsPage } from '../../scripts/reference/limit-numbers.js';
+import { fillLimitNumbers } from '../../scripts/reference/limit-numbers.js';
 
 describe('the page of limits', function limits() {
   this.timeout(60_000);

@@ -22,8 +22,9 @@ function listFilesRun(stages: readonly Stage[], set: TestSet): string[] {
   const commands = stages.flatMap(({ gates }) =>
     gates.flatMap(({ name, command }) => (name.split('/')[0] === set ? command : [])),
   );
-  if (commands.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`)))
+  if (commands.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`))) {
     return filesOfSet(set);
+  }
   return [...commands.join(' ').matchAll(/'([^' ]+)\/@\((.+?)\)'/g)].flatMap(([, parent, names = '']) =>
     names.split('|').map((name) => `${parent}/${name}`),
   );
@@ -63,8 +64,17 @@ describe('the gates', () => {
       assert.ok(later.includes(name), name);
     }
     assert.deepEqual(
-      later.filter((name) => !/^(?:compatibility|processes\/(?:access|link))\//.test(name)),
-      ['fast', 'medium', 'faults/copies/kill', 'reference', 'package', 'slow/cluster', 'slow/state', 'seeds/one-each'],
+      later.filter((name) => !/^(?:compatibility|processes)\//.test(name)),
+      [
+        'fast',
+        'medium',
+        'faults/copies/kill',
+        'reference',
+        'package/basic',
+        'slow/cluster',
+        'slow/state',
+        'seeds/one-each',
+      ],
     );
     const packageTests = listFilesRun(stages, 'package');
     assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 4);
@@ -89,7 +99,7 @@ describe('the gates', () => {
   it('of CI build only the previous release', () => {
     const gates = listCiStages([])
       .flatMap((stage) => stage.gates)
-      .filter(({ name }) => /^(?:compatibility|package)/.test(name));
+      .filter(({ name }) => name.startsWith('compatibility'));
     assert.ok(gates.every(({ command }) => command.startsWith('SCALEBUS_RELEASES=previous ')));
     const has = (name: string): boolean => gates.some((gate) => gate.name === `compatibility/${name}`);
     assert.deepEqual(['data-folders', 'offers', 'jobs', 'zones'].map(has), [true, true, false, false]);
