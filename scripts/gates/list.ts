@@ -55,15 +55,23 @@ const costlySeeds = 40;
  * @param changed - The files of the change. If they are not known, all tests with third-party servers run.
  */
 export function listCiStages(changed: readonly string[] | undefined): Stage[] {
+  const slow = listSlowGates();
   const gates = [
     wholeSet('fast', 'all cores'),
     wholeSet('medium', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('reference', 'all cores'),
-    { ...wholeSet('package', 'internet'), name: 'package/basic', command: toCommand('package', basicPackageTests) },
+    // This is the longest of the remaining gates, so it starts first and gets a whole core.
+    ...slow.flatMap((gate): Gate[] => (gate.name === 'slow/state' ? [{ ...gate, needs: 'core' }] : [])),
+    // Without the variable CI, these tests skip the installation from a git URL, which takes minutes.
+    {
+      ...wholeSet('package', 'internet'),
+      name: 'package/basic',
+      command: `CI= ${toCommand('package', basicPackageTests)}`,
+    },
     ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map(withPreviousRelease),
     ...eachFile('processes', 'loopback', (path) => basicProcessTests.test(path)),
-    ...listSlowGates().filter(({ name }) => name === 'slow/state' || name === 'slow/cluster'),
+    ...slow.filter(({ name }) => name === 'slow/cluster'),
     seeds('one-each', '--seeds 1'),
     ...listServerGates(changed),
   ];

@@ -70,9 +70,9 @@ describe('the gates', () => {
         'medium',
         'faults/copies/kill',
         'reference',
+        'slow/state',
         'package/basic',
         'slow/cluster',
-        'slow/state',
         'seeds/one-each',
       ],
     );
