@@ -3,6 +3,7 @@
  * line for each violation; an empty list means that the rule holds.
  */
 import ts from 'typescript';
+import { surfaceText } from '../api-surface.js';
 import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
 import { copyRule } from './copy-rule.js';
 import { importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
@@ -150,11 +151,13 @@ export const asyncRule: FileRule = (source) => {
   });
 };
 
-/** Every exported declaration has a doc comment right above it; names passed on from elsewhere need none. */
+const publicNames = new Set(surfaceText().match(/(?<=^\w.* )\w+$/gm));
+
+/** An exported declaration with the name of a public export has a doc comment right above it. */
 export const docRule: FileRule = (source) => {
   const documented = new Set<string>();
   return source.ast.statements.flatMap((statement) => {
-    const names = exportedNames(statement);
+    const names = exportedNames(statement).filter((name) => publicNames.has(name));
     if (names.length === 0) return [];
     // Later overloads, and a type that shares its name with a value, are covered by the first.
     if (names.every((name) => documented.has(name))) return [];
@@ -190,7 +193,7 @@ export const sourceRules: Readonly<Record<string, FileRule>> = {
   'does not wait in a state machine': asyncRule,
   'imports no driver into a state machine': machineRule,
   'repeats no mechanism of base': copyRule,
-  'says what each export is': docRule,
+  'documents its public exports': docRule,
 };
 
 /** The rules for tests, benches, examples and scripts. */
