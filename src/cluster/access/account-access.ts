@@ -1,7 +1,7 @@
 import { measurePattern } from '../../base/topic.js';
 import type { FixedAccess, Rights } from './api.js';
 
-/** An account with everything that it may do. */
+/** The credentials of an account, and its permissions merged with those of its roles. */
 export interface KnownAccount {
   readonly key?: Uint8Array | undefined;
   readonly password?: string | undefined;
@@ -10,7 +10,6 @@ export interface KnownAccount {
   readonly prefix?: string | undefined;
 }
 
-/** No right at all. */
 export const noRights: Rights = {
   publish: [],
   subscribe: [],
@@ -26,7 +25,7 @@ export const noRights: Rights = {
 
 const topicRights = ['publish', 'subscribe', 'request', 'answer'] as const;
 
-/** Answers from a fixed list of accounts. Throws `invalid-topic` for a malformed pattern. */
+/** Looks up accounts and roles in fixed maps. The constructor throws `invalid-topic` for a malformed pattern. */
 export class AccountAccess implements FixedAccess {
   readonly accounts: ReadonlySet<string>;
   readonly #accounts: ReadonlyMap<string, KnownAccount>;

@@ -16,7 +16,10 @@ import { always, deviceGrants, type Grants } from './grants.js';
 import { createDeviceSet, type Labels } from './scope.js';
 import { isSystemGroup, isSystemStream } from './system-names.js';
 
-/** What the rights of an account grant. Over MQTT they name bus topics too: `/mqtt/room/**` is `room/#`. Throws `invalid-topic`. */
+/**
+ * Compiles the permissions of an account into one predicate per action. Permissions name bus topics even for MQTT
+ * clients: `/mqtt/room/**` covers the filter `room/#`. Throws `invalid-topic`.
+ */
 export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Labels): Grants {
   const publish = findTopicGrant(rights.publish);
   const subscribe = findTopicGrant(rights.subscribe);
@@ -35,7 +38,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     call: findNameGrant(rights.call),
     serve: findNameGrant(rights.serve),
     follow: findNameGrant(rights.follow),
-    // An administrator has them too, and so can make a token that has nothing else.
+    // `manage` implies these permissions, so an administrator can create a token that has only them.
     append: manages('streams') ? always : findProgramGrant(rights.append, isSystemStream),
     start: manages('registry') ? always : findNameGrant(rights.start),
     work: manages('registry') ? always : findNameGrant(rights.work),
@@ -50,7 +53,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     ...deviceGrants(spoken && (({ product, id }) => spoken.has(`${product}/${id}`)), mqttPublish),
     'mqtt-session': usesMqtt ? always : undefined,
     'mqtt-publish': mqttPublish,
-    // A filter is granted if some of its topics are allowed. A shared one needs all of them.
+    // A filter is granted if some of its topics are allowed. A shared subscription needs all of them.
     'mqtt-subscribe': ({ filter, group }) => {
       const wanted = ['mqtt', ...filter.split('/').map(toSegment)];
       return rights.subscribe.some((pattern) => reachesFilter(pattern, wanted, group === undefined ? 'some' : 'all'));
@@ -59,13 +62,13 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
   };
 }
 
-/** Says whether one list of the rights has a name, or a pattern that matches a topic. */
+/** Checks whether one permission lists a name, or a pattern that matches a topic. */
 export function isListed(rights: Rights, right: ListedRight, name: string): boolean {
   const isTopic = right === 'publish' || right === 'subscribe' || right === 'request' || right === 'answer';
   return (isTopic ? findTopicGrant : findNameGrant)(rights[right])?.(name) === true;
 }
 
-/** Says whether an account may do all that it could before a change. */
+/** Checks whether an account still has every permission that it had before a change. */
 export function hasAllRights(after: Rights, before: Rights): boolean {
   const keepsLists = [...workRights, ...consoleRights].every((right) => includesAll(after[right], before[right]));
   const keepsDevices =
@@ -77,7 +80,11 @@ export function hasAllRights(after: Rights, before: Rights): boolean {
 
 const workRights = ['publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow'] as const;
 
-/** An account without any right is an edge that sends its streams. One with only rights for the console belongs to a person or a tool. */
+/**
+ * Unless `edge` is set explicitly, an account may be an edge if it has a topic, service or stream permission, or no
+ * permission at all (such an edge only sends its streams). An account with only console permissions belongs to a person
+ * or a tool.
+ */
 function mayBeEdge(rights: Rights): boolean {
   const has = (right: (typeof workRights | typeof consoleRights)[number]): boolean => (rights[right] ?? []).length > 0;
   return rights.edge ?? (workRights.some(has) || !consoleRights.some(has));
@@ -93,7 +100,10 @@ function findNameGrant(names: readonly string[] = []): ((name: string) => boolea
   return names.includes('*') ? always : (name) => names.includes(name);
 }
 
-/** `*` leaves out the streams and groups of features. With those, a program could forge readings, or take the events of a rule. */
+/**
+ * Like `findNameGrant`, but `*` excludes the streams and groups of built-in features. With access to those, a program
+ * could forge readings or take the events of a rule.
+ */
 function findProgramGrant(names: readonly string[] | undefined, isSystem: (name: string) => boolean): Grants['append'] {
   return names?.includes('*') === true ? (name) => !isSystem(name) || names.includes(name) : findNameGrant(names);
 }
@@ -103,7 +113,7 @@ function findConsumeGrant(names: readonly string[] = []): Grants['consume'] {
   return hasStream && ((name) => names.includes(name) || hasStream(name.replace(/\/[^/]*$/, '')));
 }
 
-/** The patterns stay as they were written, so all accounts of a role share them. */
+/** Matches against the pattern strings without compiling them, so all accounts of a role share the same strings. */
 function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolean) | undefined {
   if (patterns.length === 0) return undefined;
   for (const pattern of patterns) measurePattern(pattern);
@@ -115,7 +125,10 @@ function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolea
   };
 }
 
-/** A message for thousands of clients of one account asks about its topic for each of them. Other rights make new grants. */
+/**
+ * Caches the result for the last topic, because a message for thousands of clients of one account is checked once per
+ * client. The cache is never stale: changed permissions get new grants.
+ */
 function withLastAnswer(grant: (topic: string) => boolean): (topic: string) => boolean {
   let lastTopic: string | undefined;
   let isAllowed = false;
@@ -133,14 +146,17 @@ function overMqtt(grant: (topic: string) => boolean): (topic: string) => boolean
   };
 }
 
-/** Says whether some alternative of a pattern has some or all topics of an MQTT filter. Whatever follows a `**` is not compared. */
+/**
+ * Checks whether some alternative of a pattern covers some or all topics of an MQTT filter. Segments after a `**` are
+ * not compared.
+ */
 function reachesFilter(pattern: string, filter: readonly string[], share: 'some' | 'all'): boolean {
   const end = findPatternEnd(pattern);
   let at = pattern.startsWith('/') ? 1 : 0;
   for (const level of filter) {
     if (at < end && isDoubleAt(pattern, at)) return true;
     if (level === '#') return share === 'some';
-    // No alternative is `+`, so only a wildcard takes it.
+    // No alternative of a pattern is a literal `+`, so only a wildcard segment matches that level.
     if (at >= end || !((level === '+' && share === 'some') || takesSegment(pattern, at, level))) return false;
     at = findNextSegment(pattern, at);
   }

@@ -1,7 +1,7 @@
 import { readField } from '../../base/errors.js';
 import { findOwnName, findTenant, toClusterName } from '../../base/tenant-names.js';
 
-/** The fields of an alarm that say whose it is. */
+/** The fields of an alarm that determine which device it belongs to. */
 export interface AlarmNames {
   readonly rule: string;
   readonly key: string;
@@ -10,14 +10,18 @@ export interface AlarmNames {
   readonly tenant?: unknown;
 }
 
-/** An alarm belongs to the device that its value names as a report does, or else to its `device`, or else to its key. The rule of a tenant uses the tenant's names, and so does an event of `tenant`. */
+/**
+ * Returns the cluster-wide name of the device that an alarm belongs to. The first of these applies: the device that its
+ * value names (as a report does), its `device` field, its key. The name is qualified with the tenant in `tenant`, or
+ * else with the tenant of the rule.
+ */
 export function alarmToDevice({ rule, key, value, device: given, tenant }: AlarmNames): string {
   const device = findValueDevice(value) ?? (typeof given === 'string' ? given : key);
   if (typeof tenant !== 'string') return toClusterName(findTenant(rule), device);
   return toClusterName(tenant, findOwnName(tenant, device) ?? device);
 }
 
-/** `product/id` of a value that names its device as a report does. */
+/** Returns `product/id` if the value has the fields `product` and `device`, as a report does. */
 export function findValueDevice(value: unknown): string | undefined {
   const [product, id] = [readField(value, 'product'), readField(value, 'device')];
   return typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : undefined;

@@ -6,108 +6,135 @@ import type { Quotas } from './machine/quotas.js';
 import type { Tenant } from './tenant.js';
 import type { ClusterTopics } from './topic-owners.js';
 
-/** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
+/**
+ * The permissions of an account. Topics are given as patterns. Services and streams are given by name, and `*` matches
+ * every name.
+ */
 export interface Rights {
-  /** Topics on which it may publish events. */
+  /** Topics on which the account may publish events. */
   readonly publish: readonly string[];
-  /** Topics of which it may get events. */
+  /** Topics whose events the account may receive. */
   readonly subscribe: readonly string[];
-  /** Topics on which it may send requests. */
+  /** Topics on which the account may send requests. */
   readonly request: readonly string[];
-  /** Topics on which it may answer requests. */
+  /** Topics on which the account may respond to requests. */
   readonly answer: readonly string[];
-  /** Services that it may call. */
+  /** Services that the account may call. */
   readonly call: readonly string[];
-  /** Services that it may offer to others. */
+  /** Services that the account may offer to others. */
   readonly serve: readonly string[];
-  /** Streams that it may read. */
+  /** Streams that the account may read. */
   readonly follow: readonly string[];
-  /** Streams that it may append to. */
+  /** Streams that the account may append to. */
   readonly append?: readonly string[];
-  /** Jobs whose runs it may start and look up. */
+  /** Jobs whose runs the account may start and look up. */
   readonly start?: readonly string[];
-  /** Jobs whose runs it may take as a worker. */
+  /** Jobs whose runs the account may take as a worker. */
   readonly work?: readonly string[];
-  /** Streams that it may consume as a worker, or single consumers as `stream/consumer`. */
+  /** Streams that the account may consume as a worker, or single consumers as `stream/consumer`. */
   readonly consume?: readonly string[];
-  /** Services that it may serve as a worker. */
+  /** Services that the account may serve as a worker. */
   readonly provide?: readonly string[];
-  /** Groups of the bus that it may join as a worker. */
+  /** Bus groups that the account may join as a worker. */
   readonly join?: readonly string[];
-  /** If not empty, the only devices that it has, with their topics and alarms: `*`, `product/*`, `product/id` or `label=value`. */
+  /**
+   * If not empty, restricts the account to these devices, with their topics and alarms: `*`, `product/*`, `product/id`
+   * or `label=value`.
+   */
   readonly devices: readonly string[];
-  /** Areas of the console that it may look at. */
+  /** Console areas that the account may view. */
   readonly view: readonly string[];
-  /** Areas of the console in which it may also change things. */
+  /** Console areas that the account may view and change. */
   readonly manage: readonly string[];
-  /** Whether it may act as an edge. If it does not say, its other rights decide. */
+  /** Whether the account may act as an edge. If undefined, this is derived from its other permissions. */
   readonly edge?: boolean | undefined;
-  /** The devices that it may speak for. If it does not say, its topics decide. */
+  /** Devices on whose behalf the account may act. If undefined, its topic permissions decide. */
   readonly speak?: readonly string[] | undefined;
-  /** How much it may use. */
+  /** Resource limits of the account on each node. */
   readonly quotas?: Quotas | undefined;
 }
 
-/** The rights of programs that use the HTTP API. An account has only those that are not empty. */
+/** The permissions for programs that use the HTTP API. `Rights` contains only those that are not empty. */
 export const programRights = ['append', 'start', 'work', 'consume', 'provide', 'join'] as const;
 
-/** An account with one of these rights is meant for a console. */
+/** An account with one of these permissions is meant to use the console or its HTTP API. */
 export const consoleRights = ['view', 'manage', ...programRights] as const;
 
-/** The rights that every account has as a list. */
+/** The permissions that are present as a list in every account. */
 export type ListedRight = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas' | (typeof programRights)[number]>;
 
-/** Says who may do what. Everything that lets in others than members asks it. */
+/** The authorization service of a node. Every entry point for callers that are not cluster members consults it. */
 export interface Access extends FixedAccess {
-  /** By the name of the account. */
+  /** Revocations, keyed by account name. */
   readonly revocations: Revocations;
-  /** The labels of the devices that accounts select by a label, by `product/id`. The devices feature fills it. */
+  /**
+   * Labels of the devices that accounts select by label, keyed by `product/id`. The devices feature fills this table.
+   */
   readonly labels: DeviceLabels;
-  /** @internal Which devices the MQTT topics of protocols belong to. The devices feature fills it. */
+  /** @internal Maps the MQTT topics of device protocols to their devices. The devices feature fills this table. */
   readonly topics: ClusterTopics;
-  /** Says whether the cluster has a history. The history feature sets it when the node has joined; until then it is true. */
+  /**
+   * Checks whether the cluster has a history. The history feature sets this function when the node has joined; until
+   * then it returns true.
+   */
   hasHistory: () => boolean;
-  /** An account as it is now. Each change revokes it. An unknown account may do nothing, and neither may that of a tenant, unless the way in translates. */
+  /**
+   * Returns a principal with the current permissions of an account. Any change to the account revokes that principal.
+   * An unknown account gets no permissions. Neither does the account of a tenant, unless the entry point (`wayIn`)
+   * declares that it translates tenant names.
+   */
   principalOf(account: string, wayIn?: 'translates-tenants'): Principal;
   /**
-   * Says whether the rights of an account name one topic, service, stream, device or area. It knows nothing of tenants, scopes or the names of
-   * the system.
+   * Checks whether the permissions of an account list a topic, service, stream, device or area. Ignores tenants, scopes
+   * and reserved system names.
    * @deprecated Use `principalOf(account).allows(right, name)`.
    */
   allows(account: string, right: ListedRight, name: string): boolean;
-  /** A tenant as it is now. */
+  /** Returns the current definition of a tenant. */
   findTenant(name: string): Tenant | undefined;
-  /** The tenant of a verified user: of an account, or of a device. */
+  /** Returns the tenant of an authenticated user, which is an account or a device. */
   findTenantOf(user: string): Tenant | undefined;
-  /** Calls `handle` at once if there is a tenant, and after each change of one. Until then no subscription needs the topics of tenants. */
+  /**
+   * Calls `handle` immediately if any tenant exists, and again after each change to a tenant. Until the first call, no
+   * subscription needs to cover tenant topics.
+   */
   whenTenants(handle: () => void): Unlisten;
-  /** Ends with the next change of a tenant. */
+  /** Returns a signal that fires at the next change to the tenant. */
   signalOfTenant(name: string): RevokedSignal;
-  /** Somebody without an account who has these roles as they are now. Each change of a role revokes it. An unknown role gives no right. */
+  /**
+   * Returns a principal for a user without an account, with the current permissions of these roles. A change to any
+   * role revokes it. Unknown roles grant nothing.
+   */
   principalOfRoles(name: string, roles: readonly string[]): Principal;
   /** Reports each account that is added, changed or removed. */
   listen(listener: (account: string) => void): Unlisten;
 }
 
-/** The answers about a set of accounts. */
+/** Read-only lookup of the credentials and permissions of a set of accounts. */
 export interface FixedAccess {
   /** The names of all accounts. */
   readonly accounts: ReadonlySet<string>;
-  /** The secret that an account proves; `undefined` for an unknown account, and for one that has only a password. */
+  /**
+   * The key with which an account authenticates. `undefined` for an unknown account, and for one that has only a
+   * password.
+   */
   keyOf(account: string): Uint8Array | undefined;
-  /** Optional. The password of an account, or its hash, for `Passwords.check`. */
+  /** The password of an account, or its hash, for `Passwords.check`. */
   passwordOf?(account: string): string | undefined;
-  /** Optional. Says whether the account may do nothing until it has replaced its password. */
+  /** Whether the account is blocked until it has changed its password. */
   mustChangePassword?(account: string): boolean;
-  /** All rights of an account, those of its roles included. An unknown account has none. */
+  /** All permissions of an account, including those of its roles. An unknown account has none. */
   rightsOf(account: string): Rights;
-  /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */
+  /**
+   * The prefix that this cluster adds to the topics of an edge, such as `/hall1`. `undefined` if the topics keep their
+   * names.
+   */
   prefixOf?(account: string): string | undefined;
-  /** Optional. The rights of a role; `undefined` for an unknown one. */
+  /** The permissions of a role, or `undefined` for an unknown role. */
   rightsOfRole?(role: string): Rights | undefined;
 }
 
-/** What the rights `view` and `manage` can name. */
+/** The console areas that the permissions `view` and `manage` can name. */
 export const adminAreas = [
   'cluster',
   'metrics',
@@ -124,5 +151,4 @@ export const adminAreas = [
   'files',
 ] as const;
 
-/** One of `adminAreas`. */
 export type AdminArea = (typeof adminAreas)[number];

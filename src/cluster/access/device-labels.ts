@@ -1,7 +1,10 @@
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Labels } from './scope.js';
 
-/** The labels that rights depend on, by `product/id`. They change without a revocation, so code that keeps a decision MUST listen. */
+/**
+ * The device labels that permissions depend on, keyed by `product/id`. Labels change without a revocation, so code that
+ * caches a decision MUST call `listen`.
+ */
 export class DeviceLabels {
   readonly #byDevice = new Map<string, Labels>();
   readonly #listeners = new Listeners<string>();
@@ -14,7 +17,7 @@ export class DeviceLabels {
     return this.#byDevice.keys();
   }
 
-  /** The same labels again are no change: they come with every new state of a device. */
+  /** Notifies listeners only if the labels differ, because every new state of a device repeats them. */
   set(device: string, labels: Labels): void {
     const before = this.#byDevice.get(device);
     if (before !== undefined && isSame(before, labels)) return;

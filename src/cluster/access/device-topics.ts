@@ -1,6 +1,7 @@
 /**
- * What follows `{product}/{device}/` in the MQTT topics of the JSON protocol. A name follows a slash at the end. The protocol and the right
- * `devices` both read this table, so a new topic is in the scope of its device.
+ * The part after `{product}/{device}/` in the MQTT topics of the JSON protocol. A trailing slash means that a name
+ * follows. The protocol and the permission `devices` both read this table, so a new topic is automatically in the scope
+ * of its device.
  */
 export const deviceTopics = {
   report: 'report',
@@ -11,12 +12,12 @@ export const deviceTopics = {
   answer: 'answer/',
 } as const;
 
-/** The third level of these topics. */
+/** The possible third levels of the topics in `deviceTopics`. */
 export const deviceLevels: ReadonlySet<string> = new Set(
   Object.values(deviceTopics).map((one) => one.replace('/', '')),
 );
 
-/** Which device each of these topics belongs to. */
+/** Maps each topic in `deviceTopics` to the device that it belongs to. */
 export const jsonTopicOwners: readonly { readonly topic: string; readonly device: string }[] = Object.values(
   deviceTopics,
 ).map((what) => ({

@@ -1,66 +1,79 @@
-/** A device, by its own texts. */
+/** A device, with its product and id as separate strings. */
 export interface NamedDevice {
   readonly product: string;
   readonly id: string;
 }
 
-/** Everything that a principal can ask for, with what it is asked about. Topics of the bus have their normal form. */
+/** Maps each action that a principal can attempt to the type of its subject. Bus topics are in normal form. */
 export interface Subjects {
   readonly publish: string;
-  /** To ask for the events of a topic. */
+  /** Subscribe to the events of a topic. */
   readonly subscribe: string;
-  /** To get one event. Its value says which device an alarm belongs to. */
+  /** Receive one event. For an alarm, the value determines which device it belongs to. */
   readonly receive: { readonly topic: string; readonly value: unknown };
   readonly request: string;
   readonly answer: string;
   readonly call: string;
   readonly serve: string;
   readonly follow: string;
-  /** To append to the stream of this name. */
+  /** Append to the named stream. */
   readonly append: string;
-  /** To start a run of the job of this name, and to look one up. */
+  /** Start or look up a run of the named job. */
   readonly start: string;
-  /** To take the runs of the job of this name. */
+  /** Take runs of the named job as a worker. */
   readonly work: string;
-  /** To be a member of `stream/consumer`. */
+  /** Join the consumer `stream/consumer`. */
   readonly consume: string;
-  /** To serve a service as a worker. Unlike the instance of an edge, its instance ranks with those of the nodes. */
+  /**
+   * Serve a service as a worker. Unlike the instance of an edge, such an instance ranks equally with those of the
+   * nodes.
+   */
   readonly provide: string;
-  /** To be a member of the group of this name. */
+  /** Join the named bus group. */
   readonly join: string;
   readonly view: string;
   readonly manage: string;
-  /** To act as the edge of this name. */
+  /** Act as the named edge. */
   readonly edge: string;
-  /** To publish over the link of an edge. Unlike `publish`, it includes the reports of the edge's own nodes. */
+  /** Publish over the link of an edge. Unlike `publish`, this includes the status events of the edge's own nodes. */
   readonly 'edge-publish': string;
-  /** To store a record in a stream that collects from it. `isAskedFor`: a source of that stream names the topic by more than wildcards. Only an alarm needs its `value`. */
+  /**
+   * Store a record in a stream that collects from this principal. `isAskedFor` is true if a source of that stream names
+   * the topic by more than wildcards. `value` is needed only for an alarm.
+   */
   readonly record: { readonly topic: string; readonly isAskedFor: boolean; readonly value?: unknown };
-  /** To send the messages of a device. */
+  /** Send messages on behalf of a device. */
   readonly speak: NamedDevice;
-  /** To become the connection of a device by a subscription alone. The device would publish on one of the MQTT `topics`. */
+  /**
+   * Become the connection of a device merely by subscribing. `topics` are the MQTT topics on which the device would
+   * publish.
+   */
   readonly 'take-over': { readonly device: NamedDevice; readonly topics: readonly string[] };
-  /** To have the session of this client id, which keeps other users from it. */
+  /** Own the session of this client id, which locks other users out of it. */
   readonly 'mqtt-session': string;
   readonly 'mqtt-publish': string;
   readonly 'mqtt-subscribe': { readonly filter: string; readonly group: string | undefined };
   readonly 'mqtt-read': string;
 }
 
-/** What a principal can ask for. */
+/** An operation that needs authorization. */
 export type Action = keyof Subjects;
 
-/** What a login grants. A missing action is refused. The functions MUST be fast and MUST NOT throw. */
+/**
+ * The predicates with which a login allows each action. A missing action is refused. The functions MUST be fast and
+ * MUST NOT throw.
+ */
 export type Grants = { readonly [A in Action]?: ((subject: Subjects[A]) => boolean) | undefined };
 
-/** The grant for every subject. */
+/** A grant that allows every subject. */
 export function always(): boolean {
   return true;
 }
 
 /**
- * The grants for devices. A login that names no devices may speak for a device where it may publish its messages. That is checked with each
- * message, but a subscription shows nothing, so it takes a device over only with that right.
+ * Builds the grants `speak` and `take-over`. A login without a device list may act for any device whose topics it may
+ * publish on, which is checked for each message. A subscription has no message to check, so `take-over` checks the
+ * publish permission in advance.
  */
 export function deviceGrants(
   speak: Grants['speak'],

@@ -18,19 +18,24 @@ export interface LoginTry {
   readonly way: 'cluster' | 'edge' | 'rsocket' | 'console' | 'mqtt' | 'devices';
   /** `host:port`, or a host. */
   readonly remote: string;
-  /** Empty if the secret belongs to no name, as the cluster key. */
+  /** Empty if the secret has no account name, like the cluster key. */
   readonly account: string;
-  /** The name of the account may be a token, so no log gets it. */
+  /** Set if the account name may be a token, so that it is never logged. */
   readonly hidesAccount?: boolean | undefined;
-  /** What tells apart the clients of one account, such as a client id. */
+  /** Distinguishes the clients of one account, such as by client id. */
   readonly client?: string | undefined;
-  /** The secret may belong to `client`, whatever the account is called. Then `client` has the limits of an account too. */
+  /**
+   * Set if the secret may belong to `client`, regardless of the account name. The per-account limits then also apply to
+   * `client`.
+   */
   readonly isClientName?: boolean;
-  /** With it, the same wrong secret counts once. Only a short hash of a wrong one is kept. */
+  /** If given, repeats of the same wrong secret count once. Only a short hash of a wrong secret is stored. */
   readonly secret?: Uint8Array | undefined;
 }
 
-/** A refused login, for the audit log. `overloaded`: it came after too many wrong secrets. */
+/**
+ * A refused login, for the audit log. The result `overloaded` means that it was throttled after too many wrong secrets.
+ */
 export interface RefusedLogin {
   readonly way: LoginTry['way'];
   readonly user: string;
@@ -38,7 +43,6 @@ export interface RefusedLogin {
   readonly result: 'unauthorized' | 'overloaded';
 }
 
-/** What a `GuessLimit` needs. */
 export interface GuessLimitParts {
   readonly clock: Clock;
   readonly random: Random;
@@ -46,23 +50,32 @@ export interface GuessLimitParts {
   readonly metrics: Metrics;
 }
 
-/** How a `GuessLimit` reads and replaces the answers of a check. */
+/** Adapts the result type of a credential check for `GuessLimit.guard`. */
 export interface Verdicts<Answer> {
-  /** `undefined` for an answer that says nothing about the secret. */
+  /** Whether the secret was correct, or `undefined` if the result says nothing about it. */
   readonly isRight: (answer: Answer) => boolean | undefined;
-  /** The answer without a check. The owner of an expired token must hear that it is wrong, so that it gets a new one. */
+  /**
+   * Creates the result for a throttled login. The owner of an expired token must be told that it is invalid, so that it
+   * fetches a new one.
+   */
   readonly held: (isExpired: boolean) => Answer;
 }
 
 const minuteMs = 60_000;
-/** Wrong secrets in a minute for one account from one address: for a client that has logged in before, usually, and during an attack. */
+/**
+ * Wrong secrets allowed per minute for one pair of account and address: for a client that has logged in before
+ * (`known`), by default (`usual`), and for a new pair during an attack (`attacked`).
+ */
 const pairMax = { known: 200, usual: 20, attacked: 3 };
-/** Wrong secrets in a minute that show an attack from an address, or on an account. */
+/** Wrong secrets per minute that indicate an attack from one address, or on one account. */
 const addressAttacked = 200;
 const accountAttacked = 100;
-/** Above it an account is open only for addresses that have logged in to it. */
+/** Wrong secrets per minute at which an account accepts only addresses that have logged in to it before. */
 const accountMax = 1000;
-/** One client stays below `pairMax.usual`, so that it cannot lock out the others. */
+/**
+ * Rate limit for the wrong secrets of one client. It stays below `pairMax.usual`, so that one client cannot lock out
+ * the others.
+ */
 const clientBurst = 5;
 const clientPerSecond = 0.2;
 const countersMax = 20_000;
@@ -70,39 +83,66 @@ const knownMax = 100_000;
 const auditPerMinuteMax = 600;
 const tokenBytesMax = 16_384;
 
-/** Names have any length, so keys have their hashes. */
+/** The keys under which one attempt is counted. Names can have any length, so the keys contain their hashes. */
 interface Keys {
   readonly address: string;
   readonly account: string | undefined;
   readonly pair: string;
   readonly client: string | undefined;
-  /** The secret is an expired JWT. Those of a whole fleet can expire together, so they have counts of their own, which hold back no other secret. */
+  /**
+   * Whether the secret is an expired JWT. The tokens of a whole fleet can expire together, so they are counted
+   * separately and never throttle other secrets.
+   */
   readonly isExpired: boolean;
-  /** The client without its account: alone, and with the address. Small numbers, because each login leaves one. */
+  /**
+   * Hashes of the client id without the account: alone (`name`), and with the address (`pair`). They are small integers
+   * to save memory, because every login stores one.
+   */
   readonly id: { readonly name: number; readonly pair: number } | undefined;
 }
 
-/** Limits wrong secrets at all ways into one node. No count of an address or an account alone locks out somebody who has logged in before. */
+/**
+ * Throttles the guessing of secrets, across all entry points of one node. An entry point wraps its credential check in
+ * `guard`, or calls `allows` before the check and `note` after it.
+ *
+ * Wrong secrets are counted per minute for each address, each account, and each *pair* of the two. Each client of a
+ * pair also has a token bucket. A pair is throttled at its limit in `pairMax`. For a pair that has never logged in, the
+ * limit drops while its address or account is under attack, and is zero from `accountMax`. With
+ * `LoginTry.isClientName`, a second set of counters treats the client id as the account.
+ *
+ * Invariants:
+ * - The count of an address or an account alone never locks out a pair that has logged in before.
+ * - A repeated wrong secret is not a new guess, so it is counted only once.
+ * - All tables are bounded, so an attacker cannot exhaust memory.
+ */
 export class GuessLimit {
   readonly #parts: GuessLimitParts;
   readonly #seed: number;
   readonly #log: FaultLog;
   readonly #listeners = new Listeners<RefusedLogin>();
-  /** Apart, so that many names do not push out the count of the address that tries them. */
+  /**
+   * Wrong secrets per pair. Pairs, addresses and accounts have separate tables, so that an attacker who tries many
+   * names cannot evict the count of the attacking address.
+   */
   readonly #pairs = new MinuteCounts<string>();
   readonly #addresses = new MinuteCounts<string>();
   readonly #accounts = new MinuteCounts<string>();
-  /** With the time of their last entry in the audit log. They do not expire, or twenty devices with old secrets would close their address each minute. */
+  /**
+   * Wrong secrets seen so far, with the time of their last audit log entry. Entries do not expire: otherwise twenty
+   * devices with outdated secrets would get their address throttled every minute.
+   */
   readonly #wrongSecrets = new BoundedMap<string, number>(countersMax);
+  /** Token bucket of each client that has sent a wrong secret. */
   readonly #clients = new BoundedMap<string, RateLimit>(countersMax);
-  /** Pairs and clients that have logged in. */
+  /** Pairs and clients that have logged in successfully. */
   readonly #known = new BoundedMap<string, true>(knownMax);
-  /** The same counts and lists for `Keys.id`. */
+  /** Wrong secrets per client id. This field and the next three mirror the tables above for `Keys.id`. */
   readonly #ids = new MinuteCounts<number>();
   readonly #idPairs = new MinuteCounts<number>();
   readonly #wrongIdSecrets = new BoundedMap<string, true>(countersMax);
   readonly #knownIdPairs = new BoundedMap<number, true>(knownMax);
   readonly #audited = new WindowLimit(auditPerMinuteMax, minuteMs);
+  /** Limits the audit log entries for throttled logins to one per pair and minute. */
   readonly #auditedWaits = new KeyLimit(minuteMs, countersMax);
 
   constructor(parts: GuessLimitParts) {
@@ -111,7 +151,10 @@ export class GuessLimit {
     this.#log = new FaultLog(parts.clock, parts.logger);
   }
 
-  /** Says whether the secret may be checked now. Ask again after a check that takes time: attempts that came together have all passed. */
+  /**
+   * Checks whether the secret may be verified now. Call it again after an asynchronous verification, because concurrent
+   * attempts all pass the first call.
+   */
   allows(login: LoginTry): boolean {
     return this.#allows(login, this.#toKeys(login));
   }
@@ -131,7 +174,7 @@ export class GuessLimit {
     return false;
   }
 
-  /** Takes the result of a check. */
+  /** Records whether the secret of an attempt was correct. */
   note(login: LoginTry, isRight: boolean): void {
     this.#note(login, this.#toKeys(login), isRight);
   }
@@ -162,7 +205,10 @@ export class GuessLimit {
     this.#clients.set(client, rate);
   }
 
-  /** A secret that was wrong for another client is a new guess for this one. */
+  /**
+   * Counts a wrong secret for a client id. A secret that was already wrong for another client is a new guess for this
+   * one.
+   */
   #countForId({ name, pair }: NonNullable<Keys['id']>, secretKey: string | undefined, nowMs: number): void {
     if (secretKey !== undefined) {
       const key = `${pair} ${secretKey}`;
@@ -173,7 +219,7 @@ export class GuessLimit {
     this.#ids.add(name, nowMs);
   }
 
-  /** Runs a check within the limits. */
+  /** Runs a credential check, unless the login is throttled, and records its result. */
   async guard<Answer>(
     login: LoginTry,
     check: () => Answer | Promise<Answer>,
@@ -188,12 +234,12 @@ export class GuessLimit {
     return answer;
   }
 
-  /** Tells of refused logins, at most 600 in a minute. */
+  /** Reports refused logins, at most 600 per minute. */
   listen(listener: (refused: RefusedLogin) => void): Unlisten {
     return this.#listeners.add(listener);
   }
 
-  /** The key of the pair that must wait. */
+  /** Returns the key of the throttled pair, or `undefined` if the attempt may proceed. */
   #findHeld(login: LoginTry, keys: Keys): string | undefined {
     if (!this.#hasCapacity(keys) && !this.#isRepeated(login, keys)) return keys.pair;
     const { id } = keys;
@@ -203,7 +249,10 @@ export class GuessLimit {
     return isRepeated ? undefined : String(id.pair);
   }
 
-  /** Two users can have the same client id, as in two tenants. One that has logged in before does not wait for the other. */
+  /**
+   * Two users can have the same client id, for example in two tenants. A client that has logged in before is not
+   * throttled for the other's failures.
+   */
   #hasCapacityForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
     if (client !== undefined && this.#known.has(client)) return true;
     const now = this.#parts.clock.now();
@@ -224,7 +273,10 @@ export class GuessLimit {
     return hasCapacityForNewPair(wrong, ofAccount, this.#addresses.get(address, now));
   }
 
-  /** A secret that was wrong before is no new guess. It is still checked, because the operator may have made it right. */
+  /**
+   * A secret that was wrong before is not a new guess. It is still verified, because the operator may have made it
+   * valid since.
+   */
   #isRepeated(login: LoginTry, keys: Keys): boolean {
     return login.secret !== undefined && this.#wrongSecrets.has(this.#secretKey(login, keys));
   }
@@ -250,7 +302,7 @@ export class GuessLimit {
     };
   }
 
-  /** A database may take other spellings of a name as the same one. */
+  /** Ignores case and surrounding whitespace, because a user database may treat such variants as the same name. */
   #hashName(name: string): number {
     return hashText(name.trim().toLowerCase(), this.#seed);
   }
@@ -269,13 +321,16 @@ function toShownUser({ account, hidesAccount }: LoginTry): string {
   return hidesAccount === true ? '' : account;
 }
 
-/** Decides by the wrong secrets of this minute for a pair that has never logged in. */
+/**
+ * Decides whether a pair that has never logged in may try again, given the counts of wrong secrets in the current
+ * minute.
+ */
 function hasCapacityForNewPair(ofPair: number, ofAccount: number, ofAddress: number): boolean {
   const isAttacked = ofAccount >= accountAttacked || ofAddress >= addressAttacked;
   return ofAccount < accountMax && ofPair < (isAttacked ? pairMax.attacked : pairMax.usual);
 }
 
-/** Counts by key. The minute of a key begins with its first count. */
+/** Counters in fixed windows of one minute. The window of a key begins with its first count. */
 class MinuteCounts<Key> {
   readonly #counts = new BoundedMap<Key, { readonly untilMs: number; count: number }>(countersMax);
 
@@ -292,7 +347,7 @@ class MinuteCounts<Key> {
   }
 }
 
-/** The claim `exp` of a JWT, which nobody has verified. Other secrets never end. */
+/** Returns the unverified `exp` claim of a JWT in milliseconds, or `Infinity` for any other secret. */
 function findTokenEndMs(secret: Uint8Array): number {
   if (secret.length <= 64 || secret.length > tokenBytesMax) return Infinity;
   const [, claims = ''] = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(bytesToText(secret)) ?? [];

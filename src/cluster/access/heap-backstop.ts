@@ -4,59 +4,71 @@ import { changeShare, fullShare, lastShare, urgentShare } from '../../base/heap-
 import type { HeapReading } from './heap-guard.js';
 import type { Payer } from './machine/quotas.js';
 
-/** Calls the listener after each full collection of garbage. */
+/** Calls the listener after each full garbage collection. */
 export type WatchHeap = (listener: (reading: HeapReading) => void) => Unlisten;
 
-/** A connection from outside. A link to another node of the cluster is none. */
+/** A connection from outside the cluster. Links between nodes are not included. */
 export interface OutsideConnection {
   readonly payer: Payer;
-  /** The bytes of the heap that it is charged with. */
+  /** Heap bytes charged to this connection. */
   readonly bytes: number;
 }
 
-/** What the backstop needs. */
 export interface BackstopDeps {
   readonly clock: Clock;
   readonly watchHeap: WatchHeap;
-  /** The charges of an owner that end with its connections. */
+  /** Returns the charged bytes of an owner that closing its connections would free. */
   readonly weigh: (owner: string) => number;
-  /** The charges of all owners that stay when connections end. */
+  /** Returns the charged bytes of all owners that outlive their connections. */
   readonly findStoredBytes: () => number;
   readonly onClosed: ((owner: string) => void) | undefined;
 }
 
-/** The reason that a client gets. */
+/** The reason that is sent to a client whose connection is closed. */
 const closedForHeapText = 'the node is near its heap limit, and closes connections of its largest logins';
 
-/** Closed clients come back at once. */
+/** How long the selected owners are refused after a step, because disconnected clients reconnect immediately. */
 const refuseMs = 10_000;
-/** Each connection can have a will. */
+/** Connections closed per batch. Batches are small, because each close can publish a will. */
 const closedPerTurn = 50;
 const pauseMs = 10;
 
 /**
- * Saves a node whose heap is filled by something that the heap guard has not counted, or cannot refuse. It goes by the measured heap, and uses the charges only
- * to choose. It takes one step for each full collection, because only that shows what the last step has freed. See docs/decisions/0052-quotas.md.
+ * Last resort for a node whose heap fills with memory that the heap guard has not counted, or cannot refuse. It acts on
+ * the measured heap, and uses the estimated charges only to choose which owners to act against. It takes at most one
+ * step per full garbage collection, because only a collection shows what the previous step has freed.
+ *
+ * Above `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then
+ * half of the rest at each further step. From `urgentShare`, the first step already closes connections. See
+ * docs/decisions/0052-quotas.md.
  */
 export class HeapBackstop {
   readonly #deps: BackstopDeps;
   readonly #connections = new Map<OutsideConnection, (why: string) => void>();
-  /** Chosen, and not closed yet. */
+  /** Connections that are selected for closing and not closed yet. */
   readonly #due = new Set<OutsideConnection>();
+  /** Owners that get no new resources until `#refusedUntilMs`. */
   readonly #refused = new Set<string>();
   #refusedUntilMs = -Infinity;
   #unwatch: Unlisten | undefined;
+  /** True while the timer for the next batch of `#due` is pending. */
   #isClosing = false;
-  /** What it has done since the heap was last below `fullShare`. */
+  /** The latest measure taken since the heap was last below `fullShare`. */
   #stage: 'nothing' | 'refused' | 'closed' = 'nothing';
-  /** The share of the heap that is not stored, when the heap last had capacity or at the last step. */
+  /**
+   * Baseline for detecting growth: the heap share without stored data, at the last step or the last reading below
+   * `fullShare`.
+   */
   #mark = Infinity;
 
   constructor(deps: BackstopDeps) {
     this.#deps = deps;
   }
 
-  /** `close` MUST end the connection without waiting for the client. The connection MUST be removed when it ends. */
+  /**
+   * Registers a connection. `close` MUST end it without waiting for the client. The caller MUST call `remove` when it
+   * ends.
+   */
   add(connection: OutsideConnection, close: (why: string) => void): void {
     this.#connections.set(connection, close);
     this.#unwatch ??= this.#deps.watchHeap((reading) => this.#judge(reading));
@@ -70,12 +82,13 @@ export class HeapBackstop {
     this.#unwatch = undefined;
   }
 
-  /** Says whether an owner gets nothing new, whatever its charges are. */
+  /** Checks whether an owner is refused new resources, regardless of its charges. */
   refuses(owner: string): boolean {
     if (this.#refused.size > 0 && this.#deps.clock.now() >= this.#refusedUntilMs) this.#refused.clear();
     return this.#refused.has(owner);
   }
 
+  /** Above `fullShare`, takes a step if the heap has grown, if the last closing has helped, or from `lastShare`. */
   #judge({ liveBytes, limitBytes }: HeapReading): void {
     const share = liveBytes / limitBytes;
     const level = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
@@ -94,7 +107,7 @@ export class HeapBackstop {
 
   #step(share: number, hasHelped: boolean): void {
     const before = this.#stage;
-    // The memory is then not where the charges say.
+    // If closing has not helped, the charges do not show where the memory is, so select all owners.
     const meansAll = share >= lastShare && before === 'closed' && !hasHelped && this.#due.size === 0;
     const owners = this.#findOwners(meansAll);
     const now = this.#deps.clock.now();
@@ -107,7 +120,10 @@ export class HeapBackstop {
     if (!this.#isClosing) this.#closeDue();
   }
 
-  /** The largest comes first. Each connection has a charge, so among owners with nothing else the number of connections decides. */
+  /**
+   * Returns the owners with at least half the charges of the largest, or all owners, largest first. Every connection
+   * has a charge, so owners that hold nothing else rank by their number of connections.
+   */
   #findOwners(meansAll: boolean): readonly ConnectedOwner[] {
     const byName = new Map<string, ConnectedOwner>();
     for (const connection of this.#connections.keys()) {
@@ -121,7 +137,10 @@ export class HeapBackstop {
     return all.filter(({ bytes }) => bytes >= leastBytes);
   }
 
-  /** Takes this part of the connections, the heaviest of each owner. It rounds over all owners, because each device can be one. */
+  /**
+   * Selects this fraction of the connections for closing, the largest of each owner first. The rounding remainder
+   * carries over between owners, because every device can be an owner with a single connection.
+   */
   #choose(owners: readonly ConnectedOwner[], part: number): void {
     let owed = 0;
     for (const { connections } of owners) {

@@ -1,32 +1,41 @@
 import { findOwnerBytesMin } from '../../base/heap-table.js';
 
-/** The part of the heap in which objects stay. */
+/** A measurement of the part of the heap that holds long-lived objects. */
 export interface HeapReading {
-  /** Without garbage, as far as that is known. */
+  /** Used bytes, excluding garbage as far as it is known. */
   readonly liveBytes: number;
-  /** The size at which the process ends. */
+  /** The size at which the process runs out of memory. */
   readonly limitBytes: number;
-  /** The last full collection was long ago, so `liveBytes` may be garbage by now. */
+  /** Set if the last full collection was long ago, so part of `liveBytes` may be garbage by now. */
   readonly isOld?: boolean;
 }
 
-/** What the owners of a node hold, in estimated bytes of the heap. */
+/** Estimated heap bytes charged to all owners on a node. */
 export interface HeldBytes {
   readonly all: number;
-  /** The part that is stored. It counts twice, because a node may have to load as much again from the copies of another one. */
+  /**
+   * The part of `all` that is stored data. It counts twice, because a node may have to load as much again from the
+   * replicas of another node.
+   */
   readonly stored: number;
-  /** What they have left behind, beside `all`. It may be gone, so it counts only as far as the heap shows it. */
+  /**
+   * Bytes that owners have left behind, in addition to `all`. They may be freed already, so they count only up to the
+   * measured heap.
+   */
   readonly left: number;
 }
 
-/** How much of their capacity the owners use; 1 is all of it. */
+/** The fraction of their capacity that the owners use; 1 means full. */
 export interface HeapShares {
   readonly used: number;
-  /** With what is stored counted twice. */
+  /** Like `used`, with stored data counted twice. */
   readonly withCopies: number;
 }
 
-/** The capacity of the owners is what the rest of the process leaves. So the data of a program alone never refuses a client. */
+/**
+ * Computes how full the owners' capacity is. That capacity is the heap that the rest of the process leaves free, so the
+ * application's own data alone never causes a client to be refused.
+ */
 export function findHeapShares(
   { liveBytes, limitBytes, isOld }: HeapReading,
   { all, stored, left }: HeldBytes,
@@ -37,7 +46,10 @@ export function findHeapShares(
   return { used: own / capacity, withCopies: (own + stored) / capacity };
 }
 
-/** Says whether an owner is one of the largest. */
+/**
+ * Checks whether an owner is one of the largest: it has at least half the bytes of the largest, and a minimum share of
+ * the heap.
+ */
 export function isLargeOwner(bytes: number, largestBytes: number, { limitBytes }: HeapReading): boolean {
   return bytes >= Math.max(largestBytes / 2, findOwnerBytesMin(limitBytes));
 }

@@ -1,32 +1,37 @@
 import { ClusterError } from '../../base/errors.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
 
-/** While the items that a reader has not done take this much, a source in this node is not read. A link stops at the same size. */
+/** Reading from a local source pauses while the unprocessed items exceed this size. A link pauses at the same size. */
 const pendingBytesMax = 1_048_576;
-/** Items are counted in such steps, because counting takes longer than a small item. */
+/** Granularity of charges. Updating the charge for every item would cost more than processing a small item. */
 const stepBytes = 4096;
 
-/** Where the items of a stream count. */
+/** The budget that the items of a stream are charged to. */
 export interface ItemCapacity {
-  /** What one stream may hold before its newest item. */
+  /** Maximum bytes that one stream may hold, not counting its newest item. */
   readonly bytesMax: number;
-  /** Counts until the returned function is called. Throws `overloaded`. */
+  /** Charges bytes until the returned function is called. Throws `overloaded`. */
   readonly open: (bytes: number) => () => void;
-  /** The same without a refusal. */
+  /** Like `open`, but never refuses. */
   readonly keep: (bytes: number) => () => void;
 }
 
-/** What a reader keeps of the items that it has done. Even one that keeps nothing has the last one in a variable, and so does its source. */
+/**
+ * Which processed items a reader retains. Even a reader that retains nothing has the last item in a variable, and so
+ * does its source.
+ */
 export type KeptItems = 'last' | 'all';
 
-/** The heap that the items of one stream take on their way to a login. */
+/** Charges a login for the heap that the items of one response stream occupy on their way to it. */
 export class HeldItems {
   readonly #capacity: ItemCapacity;
   readonly #kept: KeptItems;
-  /** The bytes of each item that is not done, the oldest first. */
+  /** Size of each unprocessed item, oldest first. */
   readonly #pending: number[] = [];
   #pendingBytes = 0;
+  /** Size of the processed items that the reader still retains. */
   #doneBytes = 0;
+  /** The current charge, a multiple of `stepBytes`. It shrinks only when less than half of it is needed. */
   #countedBytes = 0;
   #release: (() => void) | undefined;
 
@@ -39,7 +44,7 @@ export class HeldItems {
     return this.#pendingBytes > pendingBytesMax;
   }
 
-  /** An item has come. Throws `overloaded`, and then does not count it. */
+  /** Counts a new item. Throws `overloaded`, in which case the item is not counted. */
   add(item: unknown): void {
     const { bytesMax } = this.#capacity;
     if (this.#kept === 'last') this.#doneBytes = 0;
@@ -52,14 +57,14 @@ export class HeldItems {
     this.#pendingBytes += bytes;
   }
 
-  /** The reader has done the oldest item. */
+  /** Marks the oldest item as processed. */
   finish(): void {
     const bytes = this.#pending.shift() ?? 0;
     this.#pendingBytes -= bytes;
     this.#doneBytes = this.#kept === 'last' ? bytes : this.#doneBytes + bytes;
   }
 
-  /** Idempotent. No item may follow. */
+  /** Releases the charge. Idempotent. `add` must not be called afterwards. */
   close(): void {
     this.#count(0);
   }
@@ -68,7 +73,7 @@ export class HeldItems {
     const before = this.#countedBytes;
     const wanted = bytes < stepBytes ? 0 : Math.ceil(bytes / stepBytes) * stepBytes;
     if (wanted <= before && wanted * 2 >= before) return;
-    // It is opened again, so that it is not refused for its own earlier items.
+    // Release the old charge first, so that the stream is not refused because of its own earlier items.
     this.#release?.();
     this.#release = undefined;
     this.#countedBytes = wanted;

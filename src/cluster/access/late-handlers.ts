@@ -3,25 +3,31 @@ import { toLiveBytes } from '../../base/heap-bytes.js';
 import { shareOfHeap } from '../../base/heap-table.js';
 import { smallBytes } from './open-requests.js';
 
-/** What a running handler costs besides its input. */
+/** Estimated heap bytes of a running handler, excluding its input. */
 const handlerBytes = 2048;
 
-/** A call or request as it is counted. */
+/** A call or request whose handler may outlive its caller. */
 export interface LateWork {
-  /** The login that it comes from, or else the method or the responder. */
+  /** The login that sent the work, or else the name of the method or responder. */
   readonly owner: string;
   readonly input: unknown;
-  /** The built-in services limit their bytes themselves, and must not stop for the handlers of a program. */
+  /** Set for built-in services. They limit their own memory, and must not be blocked by the application's handlers. */
   readonly isBuiltIn: boolean;
 }
 
-/** Counts the inputs of handlers that still run although no caller waits for them. Their callers have stopped counting, and could send more for ever. */
+/**
+ * Limits the memory of handlers that are still running although their callers no longer wait. Those callers have
+ * released their own charges, and could otherwise send more work indefinitely.
+ */
 export class LateHandlers {
   readonly #allBytesMax: number;
   readonly #ownerBytesMax: number;
   readonly #onRefusal: (owner: string, why: string) => void;
   readonly #byOwner = new Map<string, number>();
-  /** A handler that waits for a forgotten promise never ends, but its memory is freed. */
+  /**
+   * Releases the charge of a garbage-collected handler. One that awaits an unreachable promise never ends, but its
+   * memory is freed.
+   */
   readonly #collected = new FinalizationRegistry<() => void>((release) => release());
   #all = 0;
 
@@ -31,19 +37,22 @@ export class LateHandlers {
     this.#onRefusal = onRefusal;
   }
 
-  /** While it is false, `findRefusal` finds none. */
+  /** Fast pre-check: while this is false, `findRefusal` never refuses. */
   get isShort(): boolean {
     return this.#all >= this.#ownerBytesMax;
   }
 
-  /** Counts until the returned function is called, or until `run` is garbage. The function may be called again. */
+  /**
+   * Charges the work until the returned function is called, or until `run` is garbage-collected. The function is
+   * idempotent.
+   */
   add(run: object, work: LateWork): () => void {
     const release = this.#count(work.owner, handlerBytes + this.#weigh(work, this.#allBytesMax));
     this.#collected.register(run, release, release);
     return release;
   }
 
-  /** Says why a handler may not begin, and reports it. */
+  /** Returns the error with which a new handler must be refused, if any, and reports the refusal. */
   findRefusal(work: LateWork): ClusterError | undefined {
     const own = this.#byOwner.get(work.owner) ?? 0;
     const isFull = !work.isBuiltIn && this.#all >= this.#allBytesMax;
@@ -58,7 +67,7 @@ export class LateHandlers {
     return toLiveBytes(input, most, !isBuiltIn);
   }
 
-  /** A method of its own, so that the function keeps neither the run nor its input alive. */
+  /** This is a separate method, so that the returned closure retains neither the run nor its input. */
   #count(owner: string, bytes: number): () => void {
     let isCounted = true;
     const release = (): void => {

@@ -1,21 +1,25 @@
 import { hashText } from '../../base/hash.js';
 
-/** The directory forgets a device without an entry after this time offline, and so the record of a removed one. */
+/**
+ * Offline time after which the directory forgets a device without an entry. This also applies to the record of a
+ * removed device.
+ */
 export const forgetMs: number = 7 * 86_400_000;
 
+/** Size of the bitmap in `Period.marks`. */
 const marksBytes = 1_048_576;
-/** A large map grows in one long turn. */
+/** Number of maps over which registered devices are spread. Resizing one large map would block the event loop. */
 const shardCount = 256;
 
 /** The devices that were seen in one period of `forgetMs`. */
 interface Period {
-  /** One bit for the hash of each device with its owner. */
+  /** Bitmap of the devices seen, indexed by a hash of owner and device. */
   marks: Uint8Array | undefined;
   bytes: number;
   readonly owners: Map<string, { bytes: number; count: number }>;
 }
 
-/** All registered devices of an owner share one. */
+/** The count of an owner's registered devices. All of them refer to this one object. */
 interface Registered {
   readonly owner: string;
   readonly deviceBytes: number;
@@ -23,19 +27,23 @@ interface Registered {
 }
 
 /**
- * The heap that the records of devices take after their owners have gone. It follows the rules of the directory: a registered device counts until
- * it is removed, and any other one until the end of the period after the one in which it was last seen.
+ * Estimates the heap that device records still take after their owners have disconnected. It mirrors the rules of the
+ * device directory: a registered device counts until it is removed. Any other device counts until the end of the period
+ * after the one in which it was last seen.
  */
 export class LeftDevices {
   #recent = createPeriod();
   #earlier = createPeriod();
+  /** When `#recent` becomes `#earlier`. The first `sweep` sets it. */
   #turnAtMs: number | undefined;
   readonly #registered = new Map<string, Registered>();
-  /** By the hash of the name. Of two devices with one hash, one counts. */
+  /**
+   * The owner of each registered device, sharded and keyed by name hash. Two devices with the same hash count as one.
+   */
   readonly #registrants: Map<number, Registered>[] = [];
   #registeredBytes = 0;
 
-  /** Of all owners. */
+  /** Total bytes of all owners. */
   get bytes(): number {
     return this.#registeredBytes + this.#recent.bytes + this.#earlier.bytes;
   }
@@ -46,12 +54,15 @@ export class LeftDevices {
     return count * deviceBytes + seen;
   }
 
-  /** An owner can come more than once. */
+  /** Yields every owner that has a charge, possibly more than once. */
   *owners(): Generator<string> {
     for (const owners of [this.#registered, this.#recent.owners, this.#earlier.owners]) yield* owners.keys();
   }
 
-  /** Counts a device once for its owner, as far as its hash can tell. */
+  /**
+   * Charges a device to its owner for the current period. Repeats are detected by hash, so a collision leaves a device
+   * uncounted.
+   */
   see(owner: string, device: string, bytes: number): void {
     const hash = hashText(device, hashText(owner));
     const [at, bit] = [(hash >>> 3) % marksBytes, 1 << (hash & 7)];
@@ -62,7 +73,7 @@ export class LeftDevices {
     if (((this.#earlier.marks?.[at] ?? 0) & bit) !== 0) add(this.#earlier, owner, bytes, -1);
   }
 
-  /** `device` is the name in the cluster. */
+  /** Charges a registered device to its owner. `device` is the cluster-wide name. */
   register(owner: string, device: string, deviceBytes: number): void {
     const [shard, key] = this.#placeOf(device);
     if (shard.has(key)) return;
@@ -73,7 +84,10 @@ export class LeftDevices {
     this.#registeredBytes += own.deviceBytes;
   }
 
-  /** A device was removed, by any login and at any node. Its empty record stays. */
+  /**
+   * Handles the removal of a device, by any login on any node. Its empty record remains, so it then counts like an
+   * unregistered device.
+   */
   unregister(device: string): void {
     const [shard, key] = this.#placeOf(device);
     const own = shard.get(key);
@@ -85,7 +99,10 @@ export class LeftDevices {
     this.see(own.owner, device, own.deviceBytes);
   }
 
-  /** Ends the periods that are over. Owners with a single device then count only in the sum, because each device of a fleet can be a login. */
+  /**
+   * Rotates expired periods. Also drops the entries of owners with a single device, which then count only in the total,
+   * because each device of a fleet can be a separate login.
+   */
   sweep(nowMs: number): void {
     for (this.#turnAtMs ??= nowMs + forgetMs; nowMs >= this.#turnAtMs; this.#turnAtMs += forgetMs) {
       [this.#earlier, this.#recent] = [this.#recent, createPeriod()];
@@ -94,7 +111,7 @@ export class LeftDevices {
     for (const [owner, { count }] of owners) if (count === 1) owners.delete(owner);
   }
 
-  /** The key is a small integer, which takes no memory of its own. */
+  /** Returns the shard and key of a device. The key is a small integer, which needs no heap allocation. */
   #placeOf(device: string): readonly [shard: Map<number, Registered>, key: number] {
     return [(this.#registrants[hashText(device, 1) % shardCount] ??= new Map()), hashText(device) >>> 2];
   }

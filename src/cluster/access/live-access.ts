@@ -12,18 +12,25 @@ import { findTenant, readLoginName, toClusterName } from '../../base/tenant-name
 
 const mayHaveHistory = (): boolean => true;
 
-/** The accounts of the options, and those that come and go while the node runs. */
+/**
+ * The `Access` of a node. It combines the accounts from the node's options with the accounts, roles and tenants that
+ * are added, changed and removed at run time, and revokes the principals that a change affects.
+ */
 export class LiveAccess implements Access {
-  /** The accounts of the options. */
+  /** The accounts from the node's options. */
   readonly fixed: FixedAccess;
   readonly revocations: Revocations = new Revocations();
   readonly labels: DeviceLabels = new DeviceLabels();
   readonly topics: ClusterTopics = new ClusterTopics();
   hasHistory = mayHaveHistory;
   readonly #names: Set<string>;
-  /** They stay when their account goes, because its events may still be on their way. */
+  /**
+   * Topic prefixes of edge accounts. A prefix stays after its account is deleted, because that edge's events may still
+   * be in flight.
+   */
   readonly #edgePrefixes = new Set<string>();
   readonly #added = new Map<string, FixedAccess>();
+  /** Cached principals by account name. A change to the account removes its entry. */
   readonly #principals = new Map<string, Principal>();
   readonly #roles = new Map<string, Role>();
   readonly #roleChanges = new Revocations();
@@ -41,7 +48,7 @@ export class LiveAccess implements Access {
     return this.#names;
   }
 
-  /** Adds or replaces an account. `source` answers for it. */
+  /** Adds or replaces an account. `source` provides its credentials and permissions. */
   set(account: string, source: FixedAccess): void {
     const revocation = findRevocation(account, this.#sourceOf(account), source, () =>
       this.principalOf(account, 'translates-tenants'),
@@ -65,7 +72,7 @@ export class LiveAccess implements Access {
     this.#roleChanges.revoke(anyRole, { why: 'a role has changed', keepsSessions: true });
   }
 
-  /** Adds, replaces or removes a tenant. Its logins end, because they hold its quotas. */
+  /** Adds, replaces or removes a tenant. Revokes its logins, because they hold a snapshot of its quotas. */
   setTenant(name: string, tenant: Tenant | undefined, late?: LateChange): void {
     if (tenant === undefined) this.#tenants.delete(name);
     else this.#tenants.set(name, tenant);
@@ -150,7 +157,7 @@ export class LiveAccess implements Access {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
     const ofTenant = tenant?.deviceProtocols === true ? this.topics.ofTenants : undefined;
-    // A tenant has its own topics, where these prefixes mean nothing.
+    // A tenant has its own topic namespace, in which edge prefixes have no meaning.
     const [edgePrefixes, topics] = tenant === undefined ? [this.#edgePrefixes, this.topics] : [undefined, ofTenant];
     const scope = { tenant, prefix, devices, edgePrefixes, topics, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
@@ -181,7 +188,10 @@ export class LiveAccess implements Access {
 const anyRole = '*';
 const noLabels: Labels = {};
 
-/** `undefined` if nothing has changed. No change ends all sessions: a node may learn of it long after the clients have got the new key. */
+/**
+ * Returns the revocation for a change to an account, or `undefined` if nothing has changed. Stored sessions always
+ * survive, because a node may learn of the change long after the clients have received the new key.
+ */
 function findRevocation(
   account: string,
   before: FixedAccess,

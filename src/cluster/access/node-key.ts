@@ -2,7 +2,7 @@ import { converted, bytes, either, secret } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { textToBytes } from '../../base/text.js';
 
-/** SHA-256, for a key that is a text. */
+/** Provides SHA-256, with which a string key is converted to 32 bytes. */
 export interface KeySources {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
 }
@@ -19,7 +19,10 @@ export const keyField = converted(
   },
 );
 
-/** Makes a key of what a program gave. Throws `invalid-options`, and never shows the key. */
+/**
+ * Validates a configured key and converts it to 32 bytes. Throws `invalid-options`, with a message that never contains
+ * the key.
+ */
 export function resolveKey(given: string | Uint8Array, { hash }: KeySources, option = 'key'): Uint8Array {
   const key = read(keyField, given, { of: option, path: [option] });
   return typeof key === 'string' ? hash(textToBytes(key)) : key;

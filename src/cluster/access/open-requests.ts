@@ -1,14 +1,17 @@
 import { shareOfHeap } from '../../base/heap-table.js';
 
-/** An owner with so little passes while others use up the capacity of all. */
+/** An owner that holds at most this many bytes is admitted even while others have used up the shared capacity. */
 export const smallBytes = 262_144;
 
-/** The estimated bytes of the heap that requests hold while they wait for their answers. */
+/** Tracks the estimated heap bytes of requests that are waiting for their responses, per owner and in total. */
 export class OpenRequests {
   readonly #byOwner = new Map<string, number>();
   #all = 0;
 
-  /** Such a request always passes, because an operator must be able to relieve the node. */
+  /**
+   * Checks whether the owner stays within `smallBytes`. Such a request is always admitted, because an operator must be
+   * able to relieve an overloaded node.
+   */
   isSmall(owner: string, bytes: number): boolean {
     return bytes === 0 || (this.#byOwner.get(owner) ?? 0) + bytes <= smallBytes;
   }
@@ -17,7 +20,10 @@ export class OpenRequests {
     return this.#all >= shareOfHeap('openRequests', limitBytes);
   }
 
-  /** The first large request of an owner needs only the capacity of all, so that no size is refused for good. */
+  /**
+   * Checks the total and per-owner limits. An owner's first large request is exempt from the per-owner limit, so that
+   * no request size is refused permanently.
+   */
   hasCapacity(owner: string, bytes: number, limitBytes: number): boolean {
     const own = this.#byOwner.get(owner) ?? 0;
     return (
@@ -25,7 +31,7 @@ export class OpenRequests {
     );
   }
 
-  /** Negative bytes give them back. */
+  /** Charges bytes to an owner, or releases them if negative. */
   add(owner: string, bytes: number): void {
     const own = (this.#byOwner.get(owner) ?? 0) + bytes;
     if (own > 0) this.#byOwner.set(owner, own);

@@ -22,9 +22,9 @@ export const roleFields = fields({
   publish: names,
   /** Topic patterns that the account may subscribe to. An edge receives matching events from this cluster. */
   subscribe: names,
-  /** Topic patterns that the account may send requests to. This cluster answers matching requests from an edge. */
+  /** Topic patterns that the account may send requests to. This cluster responds to matching requests from an edge. */
   request: names,
-  /** Topic patterns on which an edge answers requests from this cluster, such as commands to its devices. */
+  /** Topic patterns on which an edge responds to requests from this cluster, such as commands to its devices. */
   answer: names,
   /** Services that the account may call, as a client or as an edge; `*` means every application service. */
   call: names,
@@ -107,15 +107,15 @@ export const accessFields = fields({
   roles: map(roleFields, { expected: "an object of roles, such as { hall: { publish: ['/device/**'] } }" }),
 });
 
-/** What an account may do. Without any right, an edge only sends streams that are collected here. */
+/** A set of permissions. An edge without any permission only sends the streams that this cluster collects. */
 export interface Role extends Given<typeof roleFields> {}
 
-/** An account as it is read, before it is known to have a key or a password. */
+/** An account as parsed, before the check that it has a key or a password. */
 export interface GivenAccount extends Given<typeof accountFields> {}
 
 /** One account with a key. It has its own permissions and those of its roles. */
 export interface Account extends GivenAccount {
-  /** A text of at least 16 characters, or 32 bytes. */
+  /** A string of at least 16 characters, or 32 bytes. */
   readonly key: string | Uint8Array;
 }
 
@@ -128,10 +128,10 @@ export interface PasswordAccount extends GivenAccount {
 /** The accounts of this cluster: the name of each with its key, or with its key or password and its permissions. */
 export type Accounts = Readonly<Record<string, string | Uint8Array | Account | PasswordAccount>>;
 
-/** Rights by the name of the role that has them. */
+/** Sets of permissions, by role name. */
 export type Roles = Readonly<Record<string, Role>>;
 
-/** Checks the options `accounts` and `roles`, and says what each account may do. */
+/** Validates the options `accounts` and `roles`, and resolves the credentials and permissions of each account. */
 export function resolveAccess(
   accounts: Readonly<Record<string, string | Uint8Array | GivenAccount>> = {},
   roles: Roles = {},
@@ -154,10 +154,10 @@ export function resolveAccess(
   return new AccountAccess(known, new Map(ofRoles));
 }
 
-/** Sources of streams call the hub of an edge by this name. */
+/** The reserved name by which stream sources refer to the hub of an edge. */
 export const hubName = 'hub';
 
-/** What an error says about an account with that name. */
+/** Error text for an account that uses the reserved `hubName`. */
 export const hubAdvice = 'give another name: hub means the hub of an edge';
 
 function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: Roles): readonly Role[] {
@@ -172,7 +172,7 @@ function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: R
   });
 }
 
-/** The rights of somebody who has all these roles. */
+/** Returns the union of the permissions of these roles. For `edge` and each quota, the first defined value wins. */
 export function mergeRights(given: readonly Role[]): Rights {
   const all = (right: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
     ...new Set(given.flatMap((one) => one[right] ?? [])),
@@ -191,7 +191,7 @@ export function mergeRights(given: readonly Role[]): Rights {
     devices: all('devices'),
     view: all('view'),
     manage: all('manage'),
-    // The account comes first, so its own word counts before that of a role.
+    // The account comes first in the list, so its own value overrides that of a role.
     edge: given.find(({ edge }) => edge !== undefined)?.edge,
     speak: given.some(({ speak }) => speak !== undefined) ? all('speak') : undefined,
     ...(quotas && { quotas }),

@@ -7,40 +7,51 @@ import { createFairSerializer } from '../../base/time/serializer.js';
 
 /** One hash takes 32 MiB and about a tenth of a second. */
 const cost: ScryptCost = { ln: 15, r: 8, p: 1 };
-/** Different passwords that wait for their check: for a tenant or for all accounts without one, and for one account. */
+/**
+ * Maximum number of distinct passwords that wait to be checked: per tenant (`all`) and per account (`one`). Accounts
+ * without a tenant together count as one tenant.
+ */
 const waitingMax = { all: 100, one: 10 };
-/** A cluster has at most this many resources. */
+/** Size of the caches. A cluster has at most this many resources, and an account is a resource. */
 const knownMax = 10_000;
-/** The PHC string format. The limits of the cost keep a hash from taking more than 128 MiB, or seconds. */
+/**
+ * The PHC string format of a hash. The bounds on the cost parameters keep a check from taking more than 128 MiB, or
+ * several seconds.
+ */
 const hashForm = /^\$scrypt\$ln=(1[0-7]),r=8,p=([1-5])\$([A-Za-z\d+/]{22})\$([A-Za-z\d+/]{43})$/;
 
-/** Says whether a text is a hash of a password, and not a password. */
+/** Checks whether a string is a password hash rather than a plain password. */
 export function isPasswordHash(text: string): boolean {
   return hashForm.test(text);
 }
 
-/** Says whether the check of a hash takes longer than that of the hashes that a node makes. */
+/** Checks whether verifying a hash costs more than verifying one that a node creates. */
 export function isCostlyHash(text: string): boolean {
   const [, ln = 0, p = 0] = hashForm.exec(text) ?? [];
   return 2 ** Number(ln) * Number(p) > 2 ** cost.ln * cost.p;
 }
 
 /**
- * Makes and checks the hashes of passwords. One runs at a time, because the disk needs the other threads. Tenants take turns, and the accounts
- * without a tenant count as one more.
+ * Creates and verifies scrypt password hashes. Only one scrypt runs at a time, because disk I/O needs the rest of the
+ * thread pool. Tenants are served round-robin, and the accounts without a tenant count as one more tenant.
+ *
+ * Results are cached by the password's *fingerprint*: its HMAC under a random key of this instance.
  */
 export class Passwords {
   readonly #secrets: Secrets;
   readonly #scrypt: Scrypt;
   readonly #markKey: Uint8Array;
   readonly #inTurn = createFairSerializer();
-  /** By hash, the mark of its password. So a fleet with one login costs one scrypt, and later guesses cost none. */
+  /**
+   * Fingerprint of the correct password, by hash. A fleet that shares one login costs one scrypt, and later guesses
+   * cost none.
+   */
   readonly #known = new BoundedMap<string, Uint8Array>(knownMax);
-  /** By hash and mark. */
+  /** Checks in progress, by hash and fingerprint. */
   readonly #checks = new Map<string, Map<string, Promise<boolean>>>();
-  /** Hashes with the marks of wrong passwords, which a fleet repeats too. */
+  /** Hash plus fingerprint of each known wrong password, because a fleet repeats those too. */
   readonly #wrong = new BoundedMap<string, true>(knownMax);
-  /** By tenant. */
+  /** Number of checks in progress, by tenant. */
   readonly #waiting = new Map<string | undefined, number>();
 
   constructor(secrets: Secrets, scrypt: Scrypt) {
@@ -49,7 +60,7 @@ export class Passwords {
     this.#markKey = secrets.randomBytes(32);
   }
 
-  /** A hash with a new salt. */
+  /** Hashes a password with a new salt. */
   async hash(password: string, tenant?: string): Promise<string> {
     const salt = this.#secrets.randomBytes(16);
     const bytes = textToBytes(password);
@@ -59,13 +70,16 @@ export class Passwords {
     return hash;
   }
 
-  /** `stored` is a hash, or a password from an option or a variable. Rejects with `overloaded` while too many checks wait. */
+  /**
+   * Verifies a password. `stored` is a hash, or a plain password from an option or environment variable. Rejects with
+   * `overloaded` while too many checks are waiting.
+   */
   async check(stored: string, given: Uint8Array, tenant?: string): Promise<boolean> {
     const mark = this.#markOf(given);
     const known = isPasswordHash(stored) ? this.#known.get(stored) : this.#markOf(textToBytes(stored));
     if (known !== undefined) return this.#secrets.isEqual(known, mark);
     const name = toText(mark);
-    // scrypt ignores zeros at the end, and such a spelling must not become the known one.
+    // scrypt ignores trailing zero bytes, and such a variant must not be cached as the correct password.
     if (given.at(-1) === 0 || this.#wrong.has(stored + name)) return false;
     const checks = this.#checks.get(stored) ?? new Map<string, Promise<boolean>>();
     const running = checks.get(name);

@@ -25,15 +25,15 @@ import type { Payer, Quotas } from './machine/quotas.js';
 import { toTenantPayer } from './tenant.js';
 import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../base/tenant-names.js';
 
-/** The quotas of a principal, and the rates that a login can give in place of those of its listener. */
+/** The quotas of a principal, plus the rate limits with which a login can override those of its listener. */
 interface OwnQuotas extends Quotas {
-  /** For each MQTT connection. */
+  /** Packet rate limit of each MQTT connection. */
   readonly packetsPerSecondMax?: number | undefined;
-  /** For each MQTT connection. */
+  /** Byte rate limit of each MQTT connection. */
   readonly bytesPerSecondMax?: number | undefined;
 }
 
-/** What a login has found out. */
+/** The outcome of a login, from which a `Principal` is created. */
 export interface PrincipalFacts {
   /** Empty for a client that gave no name. */
   readonly name: string;
@@ -45,23 +45,36 @@ export interface PrincipalFacts {
   readonly token?: { readonly id: string; readonly maker: Principal; hasExpired(): boolean };
 }
 
-/** The actions that are asked about one text. */
+/** The actions whose subject is a single string. */
 export type Right = { [A in Action]: Subjects[A] extends string ? A : never }[Action];
 
-/** Somebody from outside the cluster who has logged in. Every way in asks it, and has no rule of its own. See docs/decisions/0051-one-principal.md. */
+/**
+ * An authenticated caller from outside the cluster, such as an account, a device or an API token. Every entry point
+ * delegates authorization to it and has no rules of its own.
+ *
+ * `allows` makes the decision, in these steps:
+ * 1. The principal must not be revoked, and must have a grant for the action.
+ * 2. For a tenant, `tenantLimits` translates the subject to the tenant's own names, or rejects it.
+ * 3. `limits` rejects reserved system names and anything outside the scope, which no permission can override.
+ * 4. The grant decides about the resulting subject.
+ *
+ * The grants of a principal never change. When an account changes, its principal is revoked permanently, and the caller
+ * must obtain a new one. See docs/decisions/0051-one-principal.md.
+ */
 export class Principal {
   readonly name: string;
   readonly scope: Scope;
-  /** The key by which its use is counted. */
+  /** The key under which the principal's resource usage is counted. */
   readonly owner: string;
   readonly quotas: OwnQuotas;
   readonly tenant: string | undefined;
-  /** Only in a tenant, which is its `owner`. */
+  /** The login's own counts and quotas. Set only within a tenant, where `owner` is the tenant. */
   readonly part: Payer | undefined;
-  /** From then on it may do nothing. A way in MUST end the connections of the principal. */
+  /** Fires when the principal loses all permissions. The entry point MUST then close the principal's connections. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
   readonly #token: PrincipalFacts['token'];
+  /** Lazily created twin without `scope.topics`, for `allowsAtGateway`. */
   #withoutTopics: Principal | undefined;
 
   constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalFacts) {
@@ -77,7 +90,10 @@ export class Principal {
     this.#token = token;
   }
 
-  /** The one decision: the login has not ended, the subject is in the scope and is not the system's own, and the login grants it. */
+  /**
+   * Returns true if the principal is not revoked, the subject is in scope and not reserved for the system, and the
+   * login grants it.
+   */
   allows<A extends Action>(action: A, subject: Subjects[A]): boolean {
     const grant: ((subject: Subjects[A]) => boolean) | undefined = this.#grants[action];
     if (grant === undefined || this.revoked.cancelled) return false;
@@ -87,7 +103,10 @@ export class Principal {
     return own !== undefined && grant(own);
   }
 
-  /** Like `allows`, for a message whose device the gateway checks with `speak`. So it does not count which devices may have the topic. */
+  /**
+   * Like `allows`, for a message whose device the gateway checks separately with `speak`. Ignores which devices the
+   * protocols assign to the topic.
+   */
   allowsAtGateway(action: 'mqtt-publish' | 'mqtt-read', topic: string): boolean {
     if (this.allows(action, topic)) return true;
     const { name, scope, revoked } = this;
@@ -101,35 +120,38 @@ export class Principal {
     return this.#withoutTopics.allows(action, topic);
   }
 
-  /** Throws `unauthorized` unless it has the right. */
+  /** Throws `unauthorized` unless the principal has the permission. */
   require(right: Right, name: string): void {
     if (this.allows(right, name)) return;
     if (right === 'publish' && isReport(name, this)) throw refuseReport();
     if (right === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
     if (right === 'follow' && isFileStream(name)) throw refuseFileStream();
-    // An account gets `edge-publish` from its right `publish`.
+    // An account gets `edge-publish` from its permission `publish`, so the error names that one.
     throw this.#refuse(right === 'edge-publish' ? 'publish' : right, name, this.#token?.maker.allows(right, name));
   }
 
-  /** Throws `unauthorized` unless it may subscribe to a pattern, and `invalid-topic`. With wildcards it gets only the events that it may receive. */
+  /**
+   * Throws `unauthorized` unless the principal may subscribe to a pattern, and `invalid-topic`. A wildcard pattern
+   * generally needs only some `subscribe` permission, because each event is then checked with `receive`.
+   */
   requirePattern(pattern: string): void {
     if (this.#allowsPattern(pattern)) return;
     throw this.#refuse('subscribe', pattern, this.#token && this.#token.maker.#allowsPattern(pattern));
   }
 
-  /** Says whether it has an action for some subject. */
+  /** Checks whether the principal has a grant for an action, regardless of the subject. */
   hasAny(action: Action): boolean {
     return this.#grants[action] !== undefined && !this.revoked.cancelled;
   }
 
-  /** Says whether it may read every MQTT topic. Then its messages need no check while it is connected. */
+  /** True if the principal may read every MQTT topic, so that its messages need no check while it is connected. */
   get readsAllMqtt(): boolean {
     return this.#grants['mqtt-read'] === always && this.scope === none;
   }
 
   #allowsPattern(pattern: string): boolean {
     return parsePattern(pattern).every(({ text, exact }) => {
-      // Such a subscription makes the nodes produce its events, so the right must cover all of it.
+      // Subscribing to telemetry makes the nodes produce it, so the permission must cover the whole pattern.
       if (isTelemetryTopic(text)) return this.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'));
       return exact && !pattern.includes(',') ? this.allows('subscribe', text) : this.hasAny('subscribe');
     });
@@ -151,7 +173,10 @@ export class Principal {
 
 const none = Object.freeze({});
 
-/** For each action: the subject as the rights of the principal name it, or `undefined` if no right can allow it. */
+/**
+ * The restrictions that no permission can override. For each action, returns the subject in the form that the
+ * principal's permissions use, or `undefined` to refuse it.
+ */
 const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
   publish: (topic, principal) => (isReport(topic, principal) ? undefined : findWritable(topic, principal)),
   request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
@@ -197,12 +222,12 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   },
 };
 
-/** The right `devices` does not limit this area. */
+/** The `devices` permission does not restrict the console area `clients`. */
 function seesClients(principal: Principal): boolean {
   return principal.allows('view', 'clients');
 }
 
-/** The areas of the console in which a tenant has things of its own. */
+/** The console areas in which a tenant has data of its own. */
 const tenantAreas: ReadonlySet<string> = new Set([
   'devices',
   'alarms',
@@ -215,8 +240,10 @@ const tenantAreas: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * For each action: the subject as the tenant names it, or `undefined` if it is not the tenant's. `limits` follow. The broker and the gateway ask with
- * the names of the cluster. Topics of the bus and streams are the tenant's own already, because it reaches them only through a view that translates.
+ * The restrictions for tenants, applied before `limits`. For each action, returns the subject under the tenant's own
+ * name, or `undefined` if it does not belong to the tenant. The broker and the gateway pass cluster-wide names. Bus
+ * topics and streams already have the tenant's own names, because a tenant reaches them only through a translating
+ * view.
  */
 const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: string) => Subjects[A] | undefined } = {
   publish: (topic) => topic,
@@ -270,12 +297,17 @@ function isReport(topic: string, { scope }: Principal): boolean {
   );
 }
 
-/** The tenants of an edge are not those of its hub. */
+/**
+ * Checks whether an edge would publish a status event inside a tenant. That is refused, because the tenants of an edge
+ * are not those of its hub.
+ */
 function isTenantReport(topic: string, { scope }: Principal): boolean {
   return isReportTopic(topic) && `${scope.prefix ?? ''}${topic}`.startsWith('/$tenant/');
 }
 
-/** The topic gets the prefix of the principal after this check. */
+/**
+ * Returns the topic if the principal may write to it. The principal's prefix is added to the topic after this check.
+ */
 function findWritable(topic: string, { scope }: Principal): string | undefined {
   const whole = scope.prefix === undefined ? topic : scope.prefix + topic;
   return !isSystemTopic(whole) && hasWrittenTopic(scope, topic) ? topic : undefined;
@@ -285,7 +317,10 @@ function findProgramService(service: string): string | undefined {
   return isSystemService(service) ? undefined : service;
 }
 
-/** The events of devices have no prefix, so a principal with one cannot be a device. */
+/**
+ * Checks whether a device is in scope. Device events have no prefix, so a principal with a prefix cannot act as a
+ * device.
+ */
 function hasDevice({ prefix, devices }: Scope, { product, id }: NamedDevice): boolean {
   if (findTenant(product) !== undefined) return false;
   return prefix === undefined && (devices === undefined || devices.has(`${product}/${id}`));

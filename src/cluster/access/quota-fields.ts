@@ -24,7 +24,7 @@ export const quotaFields = fields({
   messagesPerSecondMax: count(),
 });
 
-/** For each quota, the first value that is given. `undefined` if there is none. */
+/** Merges quotas; the first defined value of each wins. Returns `undefined` if no quota is defined. */
 export function mergeQuotas(given: readonly (Quotas | undefined)[]): Quotas | undefined {
   const entries = given.flatMap((quotas) => Object.entries(quotas ?? {})).filter(([, most]) => most !== undefined);
   return entries.length === 0 ? undefined : Object.fromEntries(entries.toReversed());

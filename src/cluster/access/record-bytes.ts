@@ -1,24 +1,34 @@
 import type { MemoryReading } from './memory-guard.js';
 import { lastShare } from '../../base/heap-table.js';
 
-/** The record of a device that is about to grow. */
+/** A pending change that makes the record of a device larger. */
 export interface RecordGrowth {
   readonly tenant: string | undefined;
-  /** Its size after the change. */
+  /** Size of the record after the change. */
   readonly bytes: number;
-  /** The sender cannot be refused any more, so the change would be dropped. */
+  /** True if the sender can no longer be refused, so a refusal would drop the change. */
   readonly isAcknowledged: boolean;
 }
 
-/** The shares of the memory at which growth ends. All but `others` are for the largest tenants. */
+/**
+ * Fill levels of the memory or store at which records may no longer grow. For the largest tenants: `asked` if the
+ * sender can still be refused, `acknowledged` if it cannot, and `small` for small records. `others` applies to all
+ * other tenants.
+ */
 const sharesMax = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
-/** Usual records fit into this, so a login with large ones does not stop the other logins of its tenant. */
+/**
+ * Typical records fit into this size. They have a higher limit, so that a login with large records does not block the
+ * other logins of its tenant.
+ */
 const smallBytes = 2048;
 
-/** Shares of the memory or the store. Below `some`, records cause no shortage. Below `main`, they are not its main cause. */
+/**
+ * Fractions of the memory or store that records take. Below `some`, records cause no shortage. Below `main`, they are
+ * not its main cause.
+ */
 const ownedShares = { some: 0.025, main: 0.075 } as const;
 
-/** Something that records fill. */
+/** Usage and size of a resource that records fill: the memory or the state store. */
 export interface RecordCapacity {
   readonly bytes: number;
   readonly bytesMax: number;
@@ -26,11 +36,16 @@ export interface RecordCapacity {
 
 type ByTenant = Map<string | undefined, number>;
 
-/** The bytes of the device records that a node owns. They lie outside of the heap. A record names no login, so they count by tenant. */
+/**
+ * Tracks and limits the bytes of the device records that a node owns. Records live outside the heap. A record names no
+ * login, so they are counted per tenant.
+ */
 export class RecordBytes {
   readonly #slots = new Map<number, ByTenant>();
   readonly #tenants: ByTenant = new Map();
+  /** Fill level of the memory or the store, whichever is higher, at the last `measure`. */
   #share = 0;
+  /** Bytes of the largest tenant at the last `measure`. */
   #largestBytes = 0;
 
   /** True if some records may not grow. */
@@ -38,7 +53,7 @@ export class RecordBytes {
     return this.#share >= sharesMax.asked;
   }
 
-  /** Negative bytes give them back. */
+  /** Adds bytes to a slot and tenant, or releases them if negative. */
   add(slot: number, tenant: string | undefined, bytes: number): void {
     const ofSlot: ByTenant = this.#slots.get(slot) ?? new Map<string | undefined, number>();
     this.#slots.set(slot, ofSlot);
@@ -46,13 +61,16 @@ export class RecordBytes {
     add(this.#tenants, tenant, bytes);
   }
 
-  /** Gives back all bytes of a slot. */
+  /** Releases all bytes of a slot. */
   release(slot: number): void {
     for (const [tenant, bytes] of this.#slots.get(slot) ?? []) add(this.#tenants, tenant, -bytes);
     this.#slots.delete(slot);
   }
 
-  /** All answers go by these readings until the next ones. A full state store would stop all that the node stores there. */
+  /**
+   * Takes new readings, on which all decisions are based until the next call. The state store is included, because a
+   * full store would block everything that the node writes there.
+   */
   measure(memory: MemoryReading, store?: RecordCapacity): void {
     let allBytes = 0;
     this.#largestBytes = 0;
@@ -60,9 +78,9 @@ export class RecordBytes {
       allBytes += bytes;
       this.#largestBytes = Math.max(this.#largestBytes, bytes);
     }
-    // Reading the resident size opens a file, and `shareOf` ignores it while the records are few.
+    // Reading the resident size opens a file, and `shareOf` ignores it while the records are small.
     const residentBytes = allBytes / memory.limitBytes < ownedShares.some ? 0 : memory.residentBytes;
-    // Capacity must stay for the records of a node that fails, and the state store holds each a second time.
+    // Reserve capacity for the records of a failed node, and for the second copy of each record in the state store.
     const inMemory = { bytes: residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
     this.#share = Math.max(shareOf(inMemory, allBytes), store === undefined ? 0 : shareOf(store, allBytes));
   }
@@ -74,6 +92,10 @@ export class RecordBytes {
   }
 }
 
+/**
+ * The fill level that counts against records. It is zero or capped if records are too small a part to cause the
+ * shortage.
+ */
 function shareOf({ bytes, bytesMax }: RecordCapacity, ownedBytes: number): number {
   const [share, owned] = [bytes / bytesMax, ownedBytes / bytesMax];
   if (owned < ownedShares.some) return 0;

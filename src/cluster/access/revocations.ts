@@ -3,62 +3,78 @@ import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Action, Subjects } from './grants.js';
 
-/** Why the principals of a name have ended. */
+/** Describes why the principals of a name were revoked, and what happens to their sessions. */
 export interface Revocation {
   readonly why: string;
-  /** The user goes on, or may come back. Connections end, but stored sessions stay, because they hold acknowledged messages. */
+  /**
+   * True if the user still exists or may return. Connections are closed, but stored sessions remain, because they hold
+   * acknowledged messages.
+   */
   readonly keepsSessions: boolean;
-  /** Sessions that stay lose their delayed wills, which somebody without the right may have left. */
+  /**
+   * Whether the remaining sessions lose their delayed wills, which someone who no longer has the permission may have
+   * set.
+   */
   readonly endsWills?: boolean;
-  /** The program of this node has replaced a secret, which one of its hooks may do for the very login that it checks. */
+  /**
+   * Set if the application on this node has replaced a secret. One of its hooks may do that for the very login that it
+   * is checking.
+   */
   readonly isByProgram?: boolean;
-  /** An old secret has ended. Logins with a secret from this time on go on. */
+  /** Set if only an old secret has expired. Logins whose secret was created at or after this time are not revoked. */
   readonly sparesSinceMs?: number;
-  /** Set if this node hears of the change late. The name may have logged in again since, and what those logins have stored stays. */
+  /**
+   * Set if this node learns of the change late. The name may have logged in again since, and the data of those logins
+   * is preserved.
+   */
   readonly late?: LateChange | undefined;
-  /** A right was taken away. Gives the rights at the time of the call: a session ends if they still refuse it a while later. */
+  /**
+   * Set if a permission was removed. Returns the permissions at the time of the call: a session is ended if they still
+   * refuse it a while later.
+   */
   readonly findRights?: () => SessionRights;
 }
 
 /** A change that was made some time ago. */
 export interface LateChange {
-  /** By the wall clock of the node that made it. */
+  /** Time of the change, by the wall clock of the node that made it. */
   readonly atMs: number;
-  /** This node checks logins itself, so all that it has admitted until now are old ones. */
+  /** True if this node verifies logins itself, so every login that it has admitted so far used the old credentials. */
   readonly isCheckedHere: boolean;
 }
 
 /**
- * Half of the second for which the change of a device waits for each node. The other half is a margin for a slow clock. A change that comes sooner ends
- * everything without a look at clocks, so that a login from just before it is never taken for a later one.
+ * Age above which a change counts as late. A device change waits one second for each node; this is half of that, and
+ * the other half is a margin for a slow clock. A change that arrives sooner revokes everything without comparing
+ * clocks, so a login from just before it is never mistaken for a later one.
  */
 const timelyMs = 500;
 
-/** Says whether a node hears of a change so late that there may be logins from after it. */
+/** Checks whether a node has learned of a change so late that there may be logins from after it. */
 export function isHeardLate(atMs: number, nowMs: number): boolean {
   return nowMs - atMs > timelyMs;
 }
 
-/** What stored sessions ask a principal. */
+/** The part of a principal that is needed to check stored sessions. */
 export interface SessionRights {
   readonly scope?: { readonly tenant?: { readonly phase?: string | undefined } | undefined };
   readonly revoked: Pick<CancelToken, 'cancelled'>;
   allows<A extends Action>(action: A, subject: Subjects[A]): boolean;
 }
 
-/** Says that a principal has ended. */
+/** Signals that a principal has been revoked. */
 export interface RevokedSignal extends CancelToken {
   readonly reason: Revocation | undefined;
   listen(handle: (reason: Revocation) => void): Unlisten;
 }
 
-/** The signal of a principal that only ends with its connection or request. */
+/** The signal of a principal that ends only with its connection or request. */
 export const neverRevoked: RevokedSignal = { cancelled: false, reason: undefined, listen: () => ignore };
 
-/** One function for all listeners, because each connection keeps what it gets. */
+/** A shared no-op, because each connection retains the function that `listen` returns. */
 function ignore(): void {}
 
-/** A signal that ends with the first of two. */
+/** Returns a signal that fires when either of two signals fires. */
 export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedSignal {
   return {
     get cancelled() {
@@ -80,25 +96,35 @@ export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedS
 interface Last {
   readonly count: number;
   readonly revocation: Revocation;
-  /** The count of the last one that was not by the program, or 0. */
+  /** The `count` of the last revocation that did not have `isByProgram`, or 0. */
   readonly countOfOthers: number;
-  /** If this one spares some logins: the last one that spared none. */
+  /** If this revocation exempts some logins, the last earlier one that exempted none. */
   readonly firm: Last | undefined;
 }
 
-/** Ends principals by their name. A name costs memory only while somebody listens to it, or shortly after it was revoked. */
+/**
+ * Revokes principals by name. A name uses memory only while it has listeners, or while it is among the most recently
+ * revoked.
+ */
 export class Revocations {
   readonly #last = new BoundedMap<string, Last>(namesMax);
+  /** One-time listeners, by name. */
   readonly #handles = new Map<string, Set<(reason: Revocation) => void>>();
   readonly #listeners = new Listeners<readonly [name: string, revocation: Revocation]>();
   #count = 0;
 
-  /** Grows with each revocation. A login reads it before it checks a secret, so that it misses no change during the check. */
+  /**
+   * Increases with each revocation. A login reads it before verifying a secret, so that it cannot miss a change during
+   * the verification.
+   */
   get count(): number {
     return this.#count;
   }
 
-  /** The signal for a login that began when `count` was `since`. `secretSinceMs` is when its secret was made, if that is known. */
+  /**
+   * Returns the signal for a login that began when `count` was `since`. `secretSinceMs` is when its secret was created,
+   * if known.
+   */
   signalOf(name: string, since: number = this.#count, secretSinceMs?: number): RevokedSignal {
     return new NameSignal(this, name, since, secretSinceMs);
   }
@@ -121,14 +147,17 @@ export class Revocations {
     return this.#listeners.add(([name, revocation]) => listener(name, revocation));
   }
 
-  /** The last revocation of a name that does not spare the login, if it came after `since`. */
+  /** Returns the last revocation of a name that does not exempt the login, if it happened after `since`. */
   find(name: string, since: number, secretSinceMs?: number): Revocation | undefined {
     const newest = this.#last.get(name);
     const last = newest !== undefined && spares(newest.revocation, secretSinceMs) ? newest.firm : newest;
     return last !== undefined && last.count > since ? last.revocation : undefined;
   }
 
-  /** The `since` for a login that a hook has just admitted. A hook that renews the secret at each login would otherwise let nobody in. */
+  /**
+   * Returns the `since` for a login that a hook has just admitted, skipping revocations that the application made in
+   * the meantime. Otherwise a hook that renews the secret at each login would admit nobody.
+   */
   afterHook(name: string, since: number): number {
     return (this.#last.get(name)?.countOfOthers ?? 0) > since ? since : this.#count;
   }
@@ -146,6 +175,7 @@ export class Revocations {
 
 const namesMax = 100_000;
 
+/** Checks whether a login is exempt from a revocation, because its secret is new enough. */
 function spares({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infinity): boolean {
   return secretSinceMs >= sparesSinceMs;
 }
@@ -154,6 +184,7 @@ class NameSignal implements RevokedSignal {
   readonly #all: Revocations;
   readonly #name: string;
   readonly #secretSinceMs: number | undefined;
+  /** The `Revocations.count` up to which `#reason` is current. */
   #seen: number;
   #reason: Revocation | undefined;
 
@@ -164,7 +195,7 @@ class NameSignal implements RevokedSignal {
     this.#seen = since;
   }
 
-  /** Every message asks, so the name is looked up only after a revocation. */
+  /** This getter runs for every message, so it looks up the name only after a new revocation. */
   get reason(): Revocation | undefined {
     if (this.#seen !== this.#all.count) {
       this.#reason ??= this.#all.find(this.#name, this.#seen, this.#secretSinceMs);

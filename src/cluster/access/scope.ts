@@ -7,23 +7,26 @@ import { findOwnName, findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { Tenant } from './tenant.js';
 import type { ClusterTopics } from './topic-owners.js';
 
-/** The part of the cluster that a principal lives in. No right reaches beyond it. */
+/** The part of the cluster to which a principal is confined. No permission reaches beyond it. */
 export interface Scope {
-  /** Its rights, its prefix and its devices have the names of this tenant. */
+  /** The tenant in whose namespace the permissions, prefix and devices are interpreted. */
   readonly tenant?: Pick<Tenant, 'name' | 'quotas' | 'phase' | 'deviceProtocols'> | undefined;
-  /** Stands before its topics, such as `/hall1`. Its rights name topics without it. */
+  /** Prefix of the principal's topics, such as `/hall1`. Permissions name topics without it. */
   readonly prefix?: string | undefined;
-  /** Its only devices. */
+  /** If set, the only devices that the principal may access. */
   readonly devices?: DeviceSet | undefined;
-  /** While it is false, the topics below `/history` are those of programs, and belong to no device. @defaultValue true */
+  /**
+   * While this returns false, topics below `/history` are application topics and belong to no device. @defaultValue
+   * true
+   */
   readonly hasHistory?: (() => boolean) | undefined;
-  /** The prefixes of edges. The topics below them belong to devices too. */
+  /** The topic prefixes of edges. Device topics are also recognized below these prefixes. */
   readonly edgePrefixes?: ReadonlySet<string> | undefined;
-  /** The MQTT topics of other protocols than JSON. They belong to devices too. */
+  /** The MQTT topics of device protocols other than JSON, which also belong to devices. */
   readonly topics?: Pick<ClusterTopics, 'protocols'> | undefined;
 }
 
-/** Some devices. */
+/** A set of devices, defined by selectors. */
 export interface DeviceSet {
   /** `*`, `product/*`, `product/id` or `label=value`. */
   readonly selectors: readonly string[];
@@ -31,15 +34,17 @@ export interface DeviceSet {
   has(device: string): boolean;
 }
 
-/** The labels of a device. */
 export type Labels = Readonly<Record<string, string>>;
 
-/** The devices that selectors name. */
+/** Creates the set of devices that match any of the selectors. */
 export function createDeviceSet(selectors: readonly string[], labelsOf: (device: string) => Labels): DeviceSet {
   return { selectors, has: (device) => selectors.some((selector) => selects(selector, device, labelsOf(device))) };
 }
 
-/** Says whether a selector of the rights `devices` and `speak` names a device. A selector with the name of a tenant before it names only its devices. */
+/**
+ * Checks whether a selector of the permission `devices` or `speak` matches a device. A selector that is qualified with
+ * a tenant matches only that tenant's devices.
+ */
 export function selects(selector: string, device: string, labels: Labels): boolean {
   const tenant = findTenant(selector);
   if (tenant === undefined) return selectsOwn(selector, device, labels);
@@ -49,21 +54,24 @@ export function selects(selector: string, device: string, labels: Labels): boole
 
 function selectsOwn(selector: string, device: string, labels: Labels): boolean {
   const [, label, value] = labelSelector.exec(selector) ?? [];
-  // A tenant chooses its labels, so they mean nothing outside of it.
+  // A tenant chooses its own labels, so they must not match selectors outside the tenant.
   if (label !== undefined) return labels[label] === value && findTenant(device) === undefined;
   return (
     selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
   );
 }
 
-/** Says whether a selector is `label=value`. */
+/** Checks whether a selector has the form `label=value`. */
 export function isLabelSelector(selector: string): boolean {
   return labelSelector.test(selector);
 }
 
 const labelSelector = /^([^/=]+)=(.*)$/s;
 
-/** False if a topic of the bus belongs to a device or an alarm outside of the scope. `value` is that of an event on it. */
+/**
+ * Returns false if a bus topic belongs to a device or alarm outside the scope. `value` is the value of an event on that
+ * topic.
+ */
 export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean {
   const { devices } = scope;
   if (devices === undefined) return true;
@@ -72,14 +80,17 @@ export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean 
   return isOfDevices(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
 }
 
-/** Like `hasTopic`, for a topic that gets the prefix of the scope after the check. */
+/** Like `hasTopic`, for a topic to which the scope's prefix is added after the check. */
 export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): boolean {
   const { devices, prefix } = scope;
   if (prefix === undefined) return hasTopic(scope, topic, value);
   return devices === undefined || isOfDevices(scope, devices, topic, value);
 }
 
-/** False if an event of the bus tells of an MQTT client that is not, by its login or its id, a device of the scope. */
+/**
+ * Returns false if a bus event describes an MQTT client whose login name and client id are both not devices in the
+ * scope.
+ */
 export function hasClient(scope: Scope, topic: string, value: unknown): boolean {
   const { devices } = scope;
   if (devices === undefined) return true;
@@ -93,7 +104,7 @@ export function hasClient(scope: Scope, topic: string, value: unknown): boolean 
   });
 }
 
-/** The prefixes of edges with which a topic begins. */
+/** Returns the edge prefixes with which a topic begins. */
 export function listEdgePrefixes({ edgePrefixes }: Scope, topic: string): readonly string[] {
   if (edgePrefixes === undefined || edgePrefixes.size === 0) return [];
   const prefixes: string[] = [];
@@ -101,11 +112,15 @@ export function listEdgePrefixes({ edgePrefixes }: Scope, topic: string): readon
   return prefixes.filter((prefix) => edgePrefixes.has(prefix));
 }
 
-/** The devices as the edge with this prefix names them: its `boiler/b1` is `boiler/hall1/b1` at the hub. */
+/**
+ * Adapts a device set to the names that the edge with this prefix uses: its `boiler/b1` is `boiler/hall1/b1` at the
+ * hub.
+ */
 function ofEdge(devices: DeviceSet, prefix: string): DeviceSet {
   return { selectors: devices.selectors, has: (device) => devices.has(device.replace('/', `${prefix}/`)) };
 }
 
+/** Returns false if a topic belongs to a tenant, or to a device outside `devices`. Other topics pass. */
 function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
   const { hasHistory } = scope;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
@@ -118,17 +133,19 @@ function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unk
 }
 
 function eventToAlarm(scope: Scope, [rule = '', key = '']: readonly string[], alarm: unknown): AlarmNames {
-  // A tenant has no other names than its own.
+  // A tenant sees only its own names, so the `tenant` field is ignored for it.
   const tenant = scope.tenant === undefined ? readField(alarm, 'tenant') : undefined;
   return { rule, key, value: readField(alarm, 'value'), device: readField(alarm, 'device'), tenant };
 }
 
-/** Says whether an alarm belongs to one of the devices. */
+/** Checks whether an alarm belongs to one of the devices. */
 export function hasAlarm(devices: DeviceSet, alarm: AlarmNames): boolean {
   return devices.has(alarmToDevice(alarm));
 }
 
-/** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */
+/**
+ * Returns an MQTT topic without the scope's prefix, as permissions name it, or `undefined` if it is outside the scope.
+ */
 export function findOwnMqttTopic(scope: Scope, topic: string): string | undefined {
   const { prefix, devices } = scope;
   if (prefix !== undefined && !topic.startsWith(`${prefix.slice(1)}/`)) return undefined;
@@ -136,7 +153,10 @@ export function findOwnMqttTopic(scope: Scope, topic: string): string | undefine
   return devices === undefined || hasMqttTopic(scope, devices, own) ? own : undefined;
 }
 
-/** The part of a filter below the prefix. The member of a group takes messages from the others, so its whole filter must be in the scope. */
+/**
+ * Returns the part of a filter below the scope's prefix, or `undefined` if it is outside the scope. A member of a
+ * shared subscription takes messages away from the other members, so its whole filter must be in scope.
+ */
 export function findOwnFilter(
   { prefix = '', devices, topics }: Scope,
   { filter, group }: Subjects['mqtt-subscribe'],
@@ -159,9 +179,11 @@ function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: S
   return (kind !== '+' && !deviceLevels.has(kind)) || devices.has(`${levels[0]}/${levels[1]}`);
 }
 
-/** Brokers may read one topic with different protocols, so each device that it can belong to must be in the scope. */
+/**
+ * Brokers may interpret one topic with different protocols, so every device that it could belong to must be in scope.
+ */
 function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boolean {
-  // A delayed or direct message is one on the topic that follows.
+  // A delayed or direct message is also checked against the topic that it wraps.
   const inner = topic.replace(/^(?:\$delayed\/\d+\/|\$p2p\/[^/]*\/)+/, '');
   if (inner !== topic && !hasMqttTopic({ topics }, devices, inner)) return false;
   for (const protocol of topics?.protocols ?? []) {

@@ -6,7 +6,7 @@ import type { Payer } from './machine/quotas.js';
 import type { Scope } from './scope.js';
 import { toOwnName } from '../../base/tenant-names.js';
 
-/** Says whether only nodes may write on a topic of the bus. */
+/** Checks whether a bus topic is reserved, so that only nodes may write to it. */
 export function isSystemTopic(topic: string): boolean {
   return (
     /^\/(?:audit\/console|scalebus|mqtt\/(?:\$|%24)SYS|rule\/[^/]+\/paused)(?:\/|$)/.test(topic) || isNoteTopic(topic)
@@ -14,14 +14,15 @@ export function isSystemTopic(topic: string): boolean {
 }
 
 /**
- * Says whether nodes report on a topic what has happened to a device or an MQTT client, also in a tenant. Other nodes act on these events, so no login
- * publishes them. Only the link of an edge passes on those of another cluster, and marks them.
+ * Checks whether a topic carries the status events that nodes publish about a device or MQTT client, also inside a
+ * tenant. Other nodes act on these events, so no login may publish them. Only the link of an edge forwards those of
+ * another cluster, and it marks them.
  */
 export function isReportTopic(topic: string): boolean {
   return reportTopics.test(topic);
 }
 
-/** The error for a login that publishes on such a topic. No right helps. */
+/** The error for a login that publishes on a topic of `isReportTopic`. No permission allows that. */
 export function refuseReport(): ClusterError {
   return new ClusterError('unauthorized', 'only nodes say what has happened to a device or a client', { ran: false });
 }
@@ -29,51 +30,63 @@ export function refuseReport(): ClusterError {
 const reportTopics =
   /^(?:\/\$tenant\/[^/]+)?\/(?:mqtt-client\/|device-state\/|device\/[^/]+\/[^/]+\/(?:online|offline|(?:un)?registered|command-result)$)/;
 
-/** Names the links that an event crossed, so that none is crossed twice. */
+/** The header that lists the links an event has crossed, so that none is crossed twice. */
 export const viaHeader = 'via';
 
-/** Says whether an event has crossed the link of an edge. It then tells of another cluster, and its `source` is only the node of the link. */
+/**
+ * Checks whether an event has crossed the link of an edge. It then describes another cluster, and its `source` is
+ * merely the node that has the link.
+ */
 export function isOfOtherCluster({ headers }: Pick<BusEvent, 'headers'>): boolean {
   return headers[viaHeader] !== undefined;
 }
 
-/** Says whether only the broker may publish on an MQTT topic. */
+/** Checks whether only the broker may publish on an MQTT topic. */
 export function isSystemMqttTopic(topic: string): boolean {
   return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue|tenant)\//.test(topic) && !isBridgeStateTopic(topic);
 }
 
-/** The filter of the topics on which the bridges of mosquitto say whether they are connected. */
+/** Filter for the topics on which Mosquitto bridges publish their connection state. */
 export const bridgeStateFilter = '$SYS/broker/connection/+/state';
 
-/** Says whether a topic matches `bridgeStateFilter`. */
+/** Checks whether a topic matches `bridgeStateFilter`. */
 export function isBridgeStateTopic(topic: string): boolean {
   return /^\$SYS\/broker\/connection\/[^/]*\/state$/.test(topic);
 }
 
-/** The client id of `scalebus retained copy`, before a number. A broker knows by it that the messages are old, in each version of MQTT. */
+/**
+ * Prefix of the client id of `scalebus retained copy`; a number follows. It lets a broker recognize, in any MQTT
+ * version, that the messages are old.
+ */
 export const copierIdStart = 'scalebus-copy-';
 
-/** The built-in services check no rights, so they would open everything. */
+/**
+ * Checks whether a service is built in. These services check no permissions, so access to them would give access to
+ * everything.
+ */
 export function isSystemService(service: string): boolean {
   return service.startsWith('scalebus.');
 }
 
-/** Says whether a feature keeps its own data in a stream. */
+/** Checks whether a stream holds the internal data of a feature. */
 export function isSystemStream(stream: string): boolean {
   return /^(?:backlog|bridge|history|scalebus-job)\./.test(toOwnName(stream));
 }
 
-/** Says whether a feature shares its own work by a group of the bus. */
+/** Checks whether a feature uses a bus group to distribute its internal work. */
 export function isSystemGroup(group: string): boolean {
   return /^(?:(?:rule|alarm|removal)\/|bridge-|scalebus\.|(?:listener|mqtt-intake|paused-rules)$)/.test(group);
 }
 
-/** Says whether a stream has the bytes of a file, and the key of its tickets. Only the rights for files open it. */
+/**
+ * Checks whether a stream holds the content of a file and the key for its signed URLs. Only the file permissions give
+ * access to it.
+ */
 export function isFileStream(stream: unknown): boolean {
   return typeof stream === 'string' && /^scalebus-file(?:-of-hub)?\./.test(stream);
 }
 
-/** The error for a login that names such a stream. No right helps. */
+/** The error for a login that names the stream of a file. No permission allows that. */
 export function refuseFileStream(): ClusterError {
   return new ClusterError('unauthorized', 'this stream has the bytes of a file: see scalebus file --help', {
     ran: false,
@@ -82,7 +95,7 @@ export function refuseFileStream(): ClusterError {
 
 /** The headers that each kind of sender cannot set. */
 const systemHeaders = {
-  /** Another cluster keeps the marks that end loops and find repetitions. */
+  /** Another cluster may set the headers that prevent loops and detect duplicates. */
   edge: /^(?:scalebus-(?:user|route|noted|context|forwarded\/caller)|mqtt-retainer)$/,
   /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
   client:
@@ -90,15 +103,15 @@ const systemHeaders = {
   device: /^(?:scalebus-|dead-letter-|mqtt-|(?:via|trace-topic|rule-hops|rule-id)$)/,
 } as const;
 
-/** Who sends headers from outside. */
+/** A kind of sender outside the cluster. */
 export type Sender = keyof typeof systemHeaders;
 
-/** Says whether a sender cannot set a header. */
+/** Checks whether a header is reserved, so that this kind of sender cannot set it. */
 export function isSystemHeader(name: string, sender: Sender): boolean {
   return systemHeaders[sender].test(name);
 }
 
-/** The headers that a sender may set. Returns `headers` itself if it has no others. */
+/** Removes the headers that a sender may not set. Returns `headers` itself if there are none. */
 export function withoutSystemHeaders(
   headers: Readonly<Record<string, string>>,
   sender: Sender,
@@ -114,13 +127,22 @@ function copyAllowed(headers: Readonly<Record<string, string>>, sender: Sender):
 /** The header with the account that a caller acts for. Only nodes can set it. */
 export const userHeader = 'scalebus-user';
 
-/** The header with the RSocket client whose call a node forwards. No HTTP header has a slash, so a program that passes those on cannot set it by accident. */
+/**
+ * The header that names the RSocket client whose call a node forwards. No HTTP header name has a slash, so a program
+ * that forwards HTTP headers cannot set it by accident.
+ */
 export const callerHeader = 'scalebus-forwarded/caller';
 
-/** The header of a request for an alarm whose caller has only some devices. The way in has checked only that the key names one of them. */
+/**
+ * The header that marks an alarm request from a caller who is restricted to some devices. The entry point has checked
+ * only that the alarm's key names one of them.
+ */
 export const scopedHeader = 'scalebus-scoped';
 
-/** Adds the account to the headers of a request, if it is a command to a device or changes an alarm. A history says who did that. */
+/**
+ * Adds the account to the headers of a request that commands a device or changes an alarm, so that the history can
+ * record who did it.
+ */
 export function signRequest(
   topic: string,
   headers: Readonly<Record<string, string>>,
@@ -134,7 +156,7 @@ export function signRequest(
   return { ...headers, [userHeader]: account, ...(isScoped && { [scopedHeader]: '1' }) };
 }
 
-/** The header with the account that pays for a retained message. Only nodes can set it. */
+/** The header with the account that is charged for a retained message. Only nodes can set it. */
 export const retainerHeader = 'mqtt-retainer';
 
 /** Adds the account to the headers of an event that a broker would retain, if a quota limits what the account retains. */

@@ -5,12 +5,15 @@ import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 import { isReportTopic, refuseReport } from './system-names.js';
 
-/** A topic of a tenant on the bus. Throws `invalid-topic`. */
+/** Converts a tenant's topic to its cluster-wide form. Throws `invalid-topic`. */
 export function toClusterTopic(tenant: string, topic: string): string {
   return busRootOf(tenant) + normalizeTopic(topic);
 }
 
-/** Like `toClusterTopic`, for an event. Throws `unauthorized` for the reports of nodes, and for the notes of a history. */
+/**
+ * Like `toClusterTopic`, for publishing. Throws `unauthorized` for topics that only nodes may write: status events, and
+ * the commands and alarms for a history.
+ */
 export function toPublishedTopic(tenant: string, topic: string): string {
   const normal = normalizeTopic(topic);
   if (isNoteTopic(normal)) {
@@ -20,7 +23,10 @@ export function toPublishedTopic(tenant: string, topic: string): string {
   throw refuseReport();
 }
 
-/** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */
+/**
+ * Converts a tenant's patterns to their cluster-wide form, in which they match only that tenant's topics. Throws
+ * `invalid-topic`.
+ */
 export function toClusterPatterns(tenant: string, patterns: string | readonly string[]): string[] {
   return [patterns].flat().map((pattern) => {
     measurePattern(pattern);
@@ -28,13 +34,19 @@ export function toClusterPatterns(tenant: string, patterns: string | readonly st
   });
 }
 
-/** A topic or a pattern as its tenant knows it; `undefined` if it is not the tenant's. */
+/**
+ * Converts a cluster-wide topic or pattern to the tenant's form. Returns `undefined` if it does not belong to the
+ * tenant.
+ */
 export function findOwnTopic(tenant: string, topic: string): string | undefined {
   const root = busRootOf(tenant);
   return topic.startsWith(root) && topic.charAt(root.length) === '/' ? topic.slice(root.length) : undefined;
 }
 
-/** An event as its tenant gets it; `undefined` if it is not the tenant's, as a broadcast to the whole cluster is not. */
+/**
+ * Converts an event to the tenant's form. Returns `undefined` if it does not belong to the tenant, as with a
+ * cluster-wide broadcast.
+ */
 export function findOwnEvent(tenant: string, event: BusEvent): BusEvent | undefined {
   const topic = findOwnTopic(tenant, event.topic);
   if (topic === undefined) return undefined;
@@ -42,13 +54,15 @@ export function findOwnEvent(tenant: string, event: BusEvent): BusEvent | undefi
   return { topic, value, headers, source, captures };
 }
 
-/** An answer to a request of a tenant. */
+/**
+ * Converts a response, or a request for a responder, to the tenant's form. A topic outside the tenant becomes empty.
+ */
 export function toOwnAnswer(tenant: string, answer: BusEvent): BusEvent {
   const { value, headers, source, captures } = answer;
   return { topic: findOwnTopic(tenant, answer.topic) ?? '', value, headers, source, captures };
 }
 
-/** The bus as a tenant sees it: its own topics and no others. Without a tenant it is the bus itself. */
+/** Returns a view of the bus that contains only the tenant's topics. Without a tenant, returns the bus itself. */
 export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
   if (tenant === undefined) return bus;
   const up = (topic: string): string => toPublishedTopic(tenant, topic);

@@ -4,13 +4,13 @@ import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
 import { quotaFields } from './quota-fields.js';
 import { toClusterName } from '../../base/tenant-names.js';
 
-/** The usual `ruleBytesMax`. */
+/** Default of `ruleBytesMax`. */
 export const usualRuleBytes = 64 * 1024 * 1024;
 
-/** The usual `fileBytesMax`. */
+/** Default of `fileBytesMax`. */
 export const usualFileBytes = 256 * 1024 * 1024;
 
-/** The histories of one tenant. Together they get as much of the heap as one history of the operator. */
+/** Maximum number of histories per tenant. Together they get as much heap as one history of the operator. */
 export const tenantHistoriesMax = 4;
 
 /** The fields of the kind `tenant`. */
@@ -41,19 +41,23 @@ export const tenantFields = fields({
   ruleBytesMax: size({ usual: '64MiB', least: 65_536 }),
 });
 
-/** Why a tenant can do nothing. */
+/** The reason why a tenant is blocked. */
 export type TenantPhase = 'suspended' | 'removing';
 
-/** A customer with names and topics of its own. */
+/** A customer with its own namespace for names and topics. */
 export interface Tenant extends Resolved<typeof tenantFields> {
   readonly name: string;
-  /** Set while it can do nothing. */
+  /** Set while the tenant is blocked. */
   readonly phase?: TenantPhase | undefined;
 }
 
-/** Who pays for a login of a tenant: the tenant, with the login as a part that has its own quotas. */
+/**
+ * Returns the payer for a login of a tenant. The tenant is charged, and the login becomes its `part`, with quotas of
+ * its own.
+ */
 export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
-  // Ways in count some things only if their payer has that quota.
+  // Entry points count some things only if the payer has that quota, so give the tenant an infinite one for each quota
+  // of the login.
   const counted = [...Object.values(quotaNames), 'messageBytesMax' as const]
     .filter((name) => part?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);

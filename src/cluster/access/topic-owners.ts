@@ -18,7 +18,7 @@ export interface TopicOwner {
   readonly isOfOperator?: boolean | undefined;
 }
 
-/** An entry with its patterns. */
+/** A `TopicOwner` with its templates compiled. */
 interface Entry {
   readonly owner: TopicOwner;
   readonly filter: string;
@@ -27,9 +27,10 @@ interface Entry {
   readonly device: DeviceTemplate;
 }
 
+/** The values of the `{name}` placeholders in a topic. */
 type Names = Readonly<Record<string, string | undefined>>;
 
-/** What the entries say about one topic. */
+/** The result of looking up one topic. */
 interface Found {
   readonly topic: string;
   readonly entry: Entry | undefined;
@@ -37,12 +38,18 @@ interface Found {
   readonly device: string | undefined;
 }
 
-/** The topics of one protocol. The first entry that matches a topic decides. */
+/**
+ * Maps the MQTT topics of one device protocol to devices, and decides which devices may publish and read them. The
+ * first entry that matches a topic decides.
+ */
 export class TopicOwners {
   readonly #entries: readonly Entry[];
-  /** The device of each announced topic. They can be many thousands, so they have no patterns. */
+  /**
+   * The device of each announced topic. There can be many thousands, so they are looked up exactly instead of by
+   * pattern.
+   */
   readonly #announced = new Map<string, string>();
-  /** A message for many subscribers asks about its topic for each of them. */
+  /** Cache of the last lookup, because a message for many subscribers is checked once for each of them. */
   #last: Found | undefined;
 
   constructor(owners: readonly TopicOwner[]) {
@@ -57,36 +64,50 @@ export class TopicOwners {
     });
   }
 
-  /** @internal The topics as they are inside a tenant, where those of JSON come first. `undefined` if tenants have no others. */
+  /**
+   * @internal Returns the topics that apply inside a tenant, with those of the JSON protocol first. Returns `undefined`
+   * if tenants can use none of this protocol's topics.
+   */
   forTenants(): TopicOwners | undefined {
     const owners = this.#entries.map(({ owner }) => owner).filter(({ isOfOperator }) => isOfOperator !== true);
     return owners.length === 0 ? undefined : new TopicOwners([...jsonTopicOwners, ...owners]);
   }
 
-  /** `product/id`. The id, or both parts, are empty if the topic does not name them. `undefined` if it is no topic of this protocol. */
+  /**
+   * Returns the `product/id` of a topic. The id, or both parts, are empty if the topic does not name them. Returns
+   * `undefined` if the topic is not part of this protocol.
+   */
   findDevice(topic: string): string | undefined {
     return this.#find(topic).device ?? this.#announced.get(topic);
   }
 
-  /** Whether the entry of a topic names one device, and begins with a fixed level. A wider entry may match the topics of others by chance. */
+  /**
+   * Checks whether the matching entry names a single device and begins with a fixed level. A broader entry may match
+   * unrelated topics by chance.
+   */
   claims(topic: string): boolean {
     const { entry } = this.#find(topic);
     return entry?.device.isOne === true && !/^[+#]/.test(entry.filter);
   }
 
-  /** Whether a topic names no single device, and all devices or one that `has` accepts may publish there. */
+  /**
+   * Checks whether a topic names no single device, and its senders include a wildcard or a device that `has` accepts.
+   */
   isSharedWith(has: (device: string) => boolean, topic: string): boolean {
     const { entry, names } = this.#find(topic);
     return entry?.device.isOne === false && entry.senders.some((one) => !one.isOne || has(one.write(names)));
   }
 
-  /** The device of a topic, if `parent` has the product of its parents and is not its sender. */
+  /**
+   * Returns the device of a topic if `parent` would send there on its behalf: `parent` has the entry's `parentProduct`,
+   * and is not itself a sender.
+   */
   findChild(parent: string, topic: string): string | undefined {
     const { entry, device } = this.#find(topic);
     return entry !== undefined && takesParent(entry, parent) && !this.mayPublish(parent, topic) ? device : undefined;
   }
 
-  /** Whether `findChild` can give a child for this device. */
+  /** Checks whether `findChild` can return a child for this device. */
   mayBeParent(device: string): boolean {
     return this.#entries.some((entry) => takesParent(entry, device));
   }
@@ -105,7 +126,7 @@ export class TopicOwners {
     return devices;
   }
 
-  /** Whether some topic names this device as its sender. */
+  /** Checks whether some entry names this specific device as a sender. */
   hasSender(device: string): boolean {
     return this.#entries.some(({ senders }) => senders.some((one) => one.isOne && one.match(device) !== undefined));
   }
@@ -115,14 +136,19 @@ export class TopicOwners {
     return entry?.senders.some((one) => one.has(device, names)) === true;
   }
 
-  /** A topic that all devices share has the messages of others. */
+  /**
+   * A device may read only topics that name it, because a topic shared by all devices carries the messages of others.
+   */
   mayRead(device: string, topic: string): boolean {
     const { entry, names } = this.#find(topic);
     const isReader = (one: DeviceTemplate): boolean => one.isOne && one.has(device, names);
     return entry !== undefined && (isReader(entry.device) || entry.senders.some(isReader));
   }
 
-  /** Whether a filter has a topic that may be for the device. `mayRead` then holds back the others. */
+  /**
+   * Checks whether a filter matches some topic that may be meant for the device. `mayRead` then filters out the other
+   * topics.
+   */
   maySubscribe(device: string, filter: string): boolean {
     if (/^[+#]/.test(filter)) return false;
     if (this.#entries.some((entry) => takesParent(entry, device) && filtersOverlap(entry.filter, filter))) return true;
@@ -149,10 +175,13 @@ function takesParent({ owner: { parentProduct }, device }: Entry, parent: string
   );
 }
 
-/** The topics of the protocols that the brokers of the cluster speak. They change without a revocation, so code that keeps a decision MUST listen. */
+/**
+ * The topics of the device protocols that the cluster's brokers support. They change without a revocation, so code that
+ * caches a decision MUST listen to `changed`.
+ */
 export class ClusterTopics {
   readonly changed: Listeners<void> = new Listeners();
-  /** @internal The same for the accounts of tenants with `deviceProtocols`. */
+  /** @internal Like `protocols`, for the accounts of tenants with `deviceProtocols`. */
   readonly ofTenants: { protocols: readonly TopicOwners[] } = { protocols: [] };
   #protocols: readonly TopicOwners[] = [];
 
@@ -167,9 +196,9 @@ export class ClusterTopics {
   }
 }
 
-/** The name of a device with names from a topic. */
+/** A template for `product/id`, with placeholders that are filled from a topic. */
 class DeviceTemplate {
-  /** It has no `*`. */
+  /** True if the template has no `*`, and so names a single device. */
   readonly isOne: boolean;
   readonly #parts: readonly [product: string, id: string];
   readonly #names: readonly string[];
@@ -183,7 +212,10 @@ class DeviceTemplate {
     this.#pattern = new RegExp(`^${partToPattern(product)}/${partToPattern(id)}$`, 's');
   }
 
-  /** A part that is not known stays empty. No device has such a name, so only a selector with `*` has it. */
+  /**
+   * Fills in the template. An unknown part stays empty. No device has such a name, so only a selector with `*` matches
+   * it.
+   */
   write(names: Names): string {
     const [product = '', id = ''] = this.#parts.map((part) => {
       const isKnown = part !== '*' && this.#names.every((name) => name in names || !part.includes(`{${name}}`));
@@ -215,14 +247,14 @@ function fill(template: string, names: Names): string {
   return template.replaceAll(namePattern, (whole, name: string) => names[name] ?? whole);
 }
 
-/** The narrowest MQTT filter that has all topics of a template. */
+/** Returns the narrowest MQTT filter that matches all topics of a template. */
 export function templateToFilter(template: string): string {
   const levels = template.split('/');
   const fixed = levels.some(isOpenLevel) ? [...levels.slice(0, levels.findIndex(isOpenLevel)), '#'] : levels;
   return fixed.map((level) => (level.startsWith('{') ? '+' : level)).join('/');
 }
 
-/** Matches the topics of a template, with a group for each name. */
+/** Returns a regular expression for the topics of a template, with a named group for each placeholder. */
 export function templateToPattern(template: string): RegExp {
   const levels = template.split('/').map(levelToPattern);
   return new RegExp(`^${levels.join('/').replace(/\/\.\*$/, '(?:/.*)?')}$`, 's');

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.js';
 
-/** What the clients of a tenant have done. The figures of several nodes or times add up. */
+/** Traffic counters for the clients of a tenant. Counters from several nodes or periods can be summed. */
 export interface Traffic {
   messagesIn: number;
   bytesIn: number;
@@ -8,11 +8,10 @@ export interface Traffic {
   bytesOut: number;
   /** Connections that were opened. */
   connections: number;
-  /** The time that they were open, all together. */
+  /** Total time for which the connections were open. */
   connectedSeconds: number;
 }
 
-/** A new count. */
 export function createTraffic(): Traffic {
   return { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0, connections: 0, connectedSeconds: 0 };
 }
@@ -21,7 +20,9 @@ export function createTraffic(): Traffic {
 export class UsageMeter {
   readonly #clock: Clock;
   #traffic = createTraffic();
+  /** Number of connections that are open now. */
   #open = 0;
+  /** The time up to which `connectedSeconds` is counted. */
   #countedUntilMs = 0;
 
   constructor(clock: Clock) {
@@ -38,7 +39,7 @@ export class UsageMeter {
     this.#traffic.bytesOut += bytes;
   }
 
-  /** A negative number says that connections have ended. */
+  /** Counts opened connections, or closed ones if `change` is negative. */
   countConnections(change: number): void {
     if (change === 0) return;
     this.#countTime();
@@ -46,7 +47,7 @@ export class UsageMeter {
     this.#traffic.connections += Math.max(0, change);
   }
 
-  /** The traffic since the last call. */
+  /** Returns the traffic since the last call, and resets the counters. */
   take(): Traffic {
     this.#countTime();
     const taken = this.#traffic;

@@ -13,49 +13,51 @@ import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-by
 import { UsageMeter } from './usage-meter.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
-/** Why an owner gets no more: a quota, or the heap of the node. */
+/** The reason why an owner is refused: one of its quotas, or the heap of the node. */
 export interface UsageRefusal {
   readonly owner: string;
   readonly limit: keyof Quotas | 'heap';
   readonly why: string;
 }
 
-/** See `Usage.hasHeavyQueues` and `Usage.hasFullQueues`. */
+/** Memory pressure from queued messages. Publishers are refused from `heavy`, and queues may not grow from `full`. */
 export type QueueState = 'light' | 'heavy' | 'full';
 
-/** What the counts of a node need. */
 export interface UsageDeps {
   readonly clock: Clock;
-  /** Without it only quotas refuse. */
+  /** Measures the heap. If undefined, only quotas cause refusals. */
   readonly readHeap?: (() => HeapReading) | undefined;
-  /** Without it only quotas limit the payloads in queues, and nothing limits the records of devices. */
+  /**
+   * Measures the process's memory. If undefined, only quotas limit queued payloads, and device records are unlimited.
+   */
   readonly readMemory?: (() => MemoryReading) | undefined;
   /** The size of the state store, if the node has one. */
   readonly readStore?: () => RecordCapacity | undefined;
-  /** Without it the node closes no connection for its heap. */
+  /** Reports full garbage collections. If undefined, the node never closes connections to free heap. */
   readonly watchHeap?: WatchHeap | undefined;
-  /** A connection of this owner was closed for the heap. */
+  /** Called when a connection of this owner is closed to free heap. */
   readonly onClosed?: (owner: string) => void;
   readonly onRefusal?: (refusal: UsageRefusal) => void;
-  /** A message was dropped although its publisher gets an acknowledgement. */
+  /** Called when a message is dropped although its publisher gets an acknowledgement. */
   readonly onLoss?: ((why: string) => void) | undefined;
 }
 
-/** The counts of one owner. */
+/** The resource counts of one owner. */
 interface Tally extends Record<Held, number> {
   holdings: number;
   bytes: number;
-  /** The part of `bytes` that queued messages take. */
+  /** The part of `bytes` that queued messages use. */
   queueBytes: number;
-  /** The part of `bytes` that stays without connections. */
+  /** The part of `bytes` that outlives connections. */
   storedBytes: number;
-  /** See `Holding.share`. */
+  /** Messages that the owner's sessions share. See `Holding.share`. */
   shared?: Map<object, SharedMessage>;
   rate: RateLimit | undefined;
+  /** The quota for which `rate` was created. */
   perSecond: number;
 }
 
-/** A message, with the number of places where the sessions of one owner hold it. */
+/** A message that is charged once, with the number of references to it from one owner's sessions. */
 interface SharedMessage {
   readonly holding: Holding;
   count: number;
@@ -63,19 +65,35 @@ interface SharedMessage {
 
 const readPeriodMs = 100;
 const sweepPeriodMs = 60_000;
-/** A subscriber can restart in this time. */
+/** How long the publishers of other owners wait for full queues. A subscriber can restart in this time. */
 const holdMs = 30_000;
-/** Other owners wait again only after this time without full queues. */
+/** Time without full queues after which other owners can be made to wait again. */
 const holdPauseMs = 600_000;
-/** A stream with so little goes on while a heavy one of its owner takes the capacity. */
+/**
+ * A stream that holds at most this many bytes continues while a large stream of the same owner uses up the owner's
+ * capacity.
+ */
 const lightItemsBytes = 65_536;
-/** A connection may keep so much beside its fixed cost, also while its owner gets nothing new. */
+/** Bytes that a connection may always retain beyond its fixed cost, even while its owner is refused. */
 const freeKeptBytes = 4096;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
 
-/** What each owner uses on this node. It decides by the quotas and by the heap. See docs/decisions/0052-quotas.md. */
+/**
+ * Resource accounting and admission control for one node. Entry points call it before they accept a connection,
+ * session, filter, request or message from outside the cluster.
+ *
+ * Usage is charged to an *owner*: a login, or its tenant. Each connection, session or request charges through a
+ * `Holding`, which releases everything when it closes. Work is refused for two reasons:
+ * - A quota of the owner, or of the login within a tenant (`Payer.part`), would be exceeded.
+ * - Memory is running out. From `nearShare`, the largest owners get nothing new; from `fullShare`, nobody does. Queued
+ *   messages are refused last, because that loses them. If refusing is not enough, `HeapBackstop` closes connections.
+ *
+ * Byte counts are estimates, which are compared with a measurement at most `readPeriodMs` old. Invariants: a tally is
+ * the sum of its owner's open holdings, and is never removed while one is open. Every refusal is reported to
+ * `onRefusal`. See docs/decisions/0052-quotas.md.
+ */
 export class Usage {
-  /** Only if the node knows its heap. */
+  /** Limits handlers that outlive their callers. Undefined without `readHeap`. */
   readonly late: LateHandlers | undefined;
   readonly left = new LeftDevices();
   readonly records = new RecordBytes();
@@ -84,18 +102,21 @@ export class Usage {
   readonly #backstop: HeapBackstop | undefined;
   readonly #tallies = new Map<string, Tally>();
   readonly #meters = new Map<string, UsageMeter>();
+  /** Estimated heap bytes of all owners. Holdings update this object directly. */
   readonly #held = { all: 0, stored: 0, left: 0 };
-  /** All holdings outside of tenants share these. */
+  /** The contexts that all holdings outside tenants share, to save an object per holding. */
   readonly #places: Readonly<Record<'memory' | 'stored', HoldingPlace>>;
   readonly #requests = new OpenRequests();
   #heap: HeapReading | undefined;
+  /** Memory pressure from queued payloads at the last reading, if there was any. */
   #pressure: QueuePressure | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
-  /** When queues were last full. */
+  /** When `holdsOtherOwners` was last called, and so when queues were last full. */
   #fullAtMs = -Infinity;
+  /** End of the period in which the publishers of other owners wait for full queues. */
   #holdUntilMs = -Infinity;
-  /** `undefined` until it is needed after a reading. */
+  /** Cached size of the largest owner. Each reading resets it to `undefined`. */
   #largestBytes: number | undefined;
 
   constructor(deps: UsageDeps) {
@@ -114,6 +135,7 @@ export class Usage {
     this.#places = { memory, stored: { ...memory, isStored: true } };
   }
 
+  /** Returns how full the heap is, and first refreshes the readings if they are older than `readPeriodMs`. */
   #readShares(): HeapShares {
     const { clock, readHeap, readMemory } = this.#deps;
     if (readHeap === undefined) return noShares;
@@ -130,7 +152,7 @@ export class Usage {
     return findHeapShares(this.#heap, this.#held);
   }
 
-  /** Begins to count for a connection or a session. The holding MUST be closed. */
+  /** Starts counting for a connection or a session. The holding MUST be closed. */
   open(payer: Payer, place: 'memory' | 'stored' = 'memory'): Holding {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
@@ -140,7 +162,7 @@ export class Usage {
     return new Holding(this, payer, tally, (part ?? meter) === undefined ? usual : { ...usual, part, meter });
   }
 
-  /** By tenant. */
+  /** Traffic meters, by tenant. */
   get meters(): ReadonlyMap<string, UsageMeter> {
     return this.#meters;
   }
@@ -152,18 +174,24 @@ export class Usage {
     return meter;
   }
 
-  /** How much an owner holds now. Some kinds are counted only while a quota limits them. */
+  /** Returns how much of one kind an owner holds now. Some kinds are counted only while a quota limits them. */
   countHeld(owner: string, kind: Held): number {
     return this.#tallies.get(owner)?.[kind] ?? 0;
   }
 
-  /** Counts a request with its estimated bytes of the heap, until the returned function is called once. Throws `overloaded`. */
+  /**
+   * Charges the estimated heap bytes of a request until the returned function is called, which must happen exactly
+   * once. Throws `overloaded`.
+   */
   openRequest(payer: Payer, bytes: number): () => void {
     if (!this.#requests.isSmall(payer.owner, bytes)) throwRefusal(this.#findRequestRefusal(payer, bytes));
     return this.#keepRequest(payer, bytes);
   }
 
-  /** Counts the items of a stream for their reader like a request, if the node knows its heap. The result MUST be closed. */
+  /**
+   * Charges the items of a response stream to their reader, like a request. Returns `undefined` without `readHeap`. The
+   * result MUST be closed.
+   */
   holdItems(payer: Payer, kept: KeptItems = 'last'): HeldItems | undefined {
     const limitBytes = this.#limitBytes;
     if (limitBytes === undefined) return undefined;
@@ -192,7 +220,7 @@ export class Usage {
     return this.#report({ owner, limit: 'heap', why });
   }
 
-  /** Says why the owner may not hold `amount` more, and reports it. */
+  /** Returns the reason why the owner may not hold `amount` more, if there is one, and reports it. */
   findRefusal(payer: Payer, kind: Held, amount = 1): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, kind, amount);
     return refusal ?? (this.#isShortFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
@@ -207,7 +235,7 @@ export class Usage {
     return payer.part && this.#findQuotaRefusal(payer.part, kind, amount);
   }
 
-  /** Reports that the heap is the reason of a refusal. */
+  /** Creates and reports a refusal for shortage of heap or memory. */
   refuseByHeap({ owner }: Payer): UsageRefusal {
     const isMemory = this.#findMemoryShares(owner).withCopies >= nearShare;
     const state = isMemory ? 'has nearly filled the memory of its machine or container' : 'is near its heap limit';
@@ -215,13 +243,13 @@ export class Usage {
     return this.#report({ owner, limit: 'heap', why });
   }
 
-  /** Says whether the records of devices press on the memory. */
+  /** Checks whether device records are putting pressure on the memory or the state store. */
   hasHeavyRecords(): boolean {
     this.#readShares();
     return this.records.isShort;
   }
 
-  /** Says why the record of a device may not grow, and reports it. */
+  /** Returns the reason why a device record may not grow, if there is one, and reports it. */
   findRecordRefusal(growth: RecordGrowth): UsageRefusal | undefined {
     if (!this.hasHeavyRecords() || this.records.hasCapacity(growth)) return undefined;
     const whose = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
@@ -234,17 +262,23 @@ export class Usage {
     this.#deps.onLoss?.(why);
   }
 
-  /** Says whether the heap has no capacity for more of an owner now. */
+  /** Checks whether the heap is currently too full to accept more from an owner. */
   isShortOfHeap(owner: string): boolean {
     return this.#isShortFor(owner, 'sessions');
   }
 
-  /** Says whether the connections of an owner may keep more than they do. That ends when it gets no new ones. */
+  /**
+   * Checks whether an owner's connections may retain more memory. They may as long as the heap allows the owner new
+   * connections.
+   */
   hasCapacityToKeep(owner: string): boolean {
     return !this.#isShortFor(owner, 'connections');
   }
 
-  /** Says whether the queues of an owner press on the heap or on all memory. Its publishers are refused then, before any message must be dropped. */
+  /**
+   * Checks whether an owner's queues are putting pressure on the heap or the process's memory. Its publishers are then
+   * refused, before any message has to be dropped.
+   */
   hasHeavyQueues(owner: string, share: number = nearShare): boolean {
     const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
     if (queueBytes === 0) return false;
@@ -254,19 +288,21 @@ export class Usage {
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
   }
 
-  /** How full all memory was at the last reading, if the payloads of this owner are a cause of that. */
+  /**
+   * Returns how full the process's memory was at the last reading, or zero if this owner's payloads are not a cause.
+   */
   #findMemoryShares(owner: string): HeapShares {
     const pressure = this.#pressure;
     if (pressure === undefined) return noShares;
     return (this.#tallies.get(owner)?.queued ?? 0) >= pressure.queuedMin ? pressure.shares : noShares;
   }
 
-  /** Says whether the queues of an owner may not grow any more. */
+  /** Checks whether an owner's queues may not grow any further. */
   hasFullQueues(owner: string): boolean {
     return this.hasHeavyQueues(owner, fullShare);
   }
 
-  /** What the queues of the largest owners are now, if these have large ones. */
+  /** Returns the state that currently applies to the largest owners, if they have large queues. */
   findQueueState(): QueueState {
     const withCopies = Math.max(this.#readShares().withCopies, this.#pressure?.shares.withCopies ?? 0);
     if (withCopies < nearShare) return 'light';
@@ -274,8 +310,8 @@ export class Usage {
   }
 
   /**
-   * Says whether the publishers of other owners must wait for full queues. Call it only while there are such queues. Unless `isForEver`, the wait is
-   * short and rare, or one subscriber could stop a whole fleet.
+   * Checks whether the publishers of other owners must wait for full queues. Call it only while there are full queues.
+   * Unless `isForEver` is set, the wait is short and rare; otherwise one subscriber could stall a whole fleet.
    */
   holdsOtherOwners(isForEver: boolean): boolean {
     const now = this.#deps.clock.now();
@@ -284,7 +320,10 @@ export class Usage {
     return isForEver || now < this.#holdUntilMs;
   }
 
-  /** Like `findRefusal`, for a stored message of a client. While all publishers are being stopped, it may also use the capacity of the copies of other nodes. */
+  /**
+   * Like `findRefusal`, for a message that is queued in a client's session. While all publishers are made to wait, the
+   * message may also use the capacity that is reserved for the replicas of other nodes.
+   */
   findLastRefusal(payer: Payer, bytes: number, holdsForEver: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
@@ -292,23 +331,29 @@ export class Usage {
     return hasCapacity ? undefined : this.refuseByHeap(payer);
   }
 
-  /** Like `findLastRefusal`, for a strict session. Its publishers are refused much earlier, so what still arrives has its acknowledgement, or is a will. */
+  /**
+   * Like `findLastRefusal`, for a strict session. Its publishers are refused much earlier, so a message that still
+   * arrives is already acknowledged, or is a will.
+   */
   findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     return refusal ?? (this.hasUsedUp(payer.owner, lastShare) ? this.refuseByHeap(payer) : undefined);
   }
 
-  /** Says whether the queues of an owner are full, and have also taken the capacity of the copies of other nodes. */
+  /**
+   * Checks whether an owner's queues are full and have also used up the capacity that is reserved for the replicas of
+   * other nodes.
+   */
   hasUsedUp(owner: string, share: number = fullShare): boolean {
     return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
   }
 
   #isShortFor(owner: string, kind: Held): boolean {
-    // A refused message is lost, so that comes last, and only where it helps.
+    // A refused message is lost, so messages are refused last, and only if that frees memory.
     if (kind === 'queued') return this.hasFullQueues(owner);
     if (this.#backstop?.refuses(owner) === true) return true;
     const { used, withCopies } = this.#readShares();
-    // Only a client that connects can empty or end its stored session.
+    // Connections ignore the reserve for replicas, because a client must connect to drain or end its stored session.
     return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));
   }
 
@@ -332,16 +377,22 @@ export class Usage {
     return payer.part && this.findSizeRefusal(payer.part, bytes);
   }
 
-  /** Counts a message for the rate, unless it is too large or above it. The meter of a tenant counts it in any case. */
+  /**
+   * Counts a message against the rate quota, or returns a refusal if it is too large or exceeds the rate. A tenant's
+   * meter counts it in any case.
+   */
   takeMessage(payer: Payer, bytes: number): UsageRefusal | undefined {
     this.#findMeter(payer)?.countIn(bytes);
-    // The part comes first, so that its refused messages cost the rest of its tenant nothing.
+    // Check the login first, so that its refused messages do not use up its tenant's rate.
     const refusal = this.findSizeRefusal(payer, bytes) ?? (payer.part && this.takeMessage(payer.part, bytes));
     if (refusal !== undefined || this.#rateOf(payer)?.take(this.#deps.clock.now()) !== false) return refusal;
     return this.#refuseByQuota(payer, 'messagesPerSecondMax');
   }
 
-  /** Counts messages of a client that can be slowed down. Returns how many milliseconds it must wait. */
+  /**
+   * Counts messages from a client that can be slowed down instead of refused. Returns how many milliseconds it must
+   * wait.
+   */
   spendMessage(payer: Payer, count = 1): number {
     const rate = this.#rateOf(payer);
     const partMs = payer.part === undefined ? 0 : this.spendMessage(payer.part, count);
@@ -351,7 +402,7 @@ export class Usage {
     return Math.max(partMs, rate.waitMs(now));
   }
 
-  /** The time until the rate of the owner has capacity for this many messages. */
+  /** Returns the time until the owner's rate limit allows this many messages. */
   findWaitMs(payer: Payer, count: number): number {
     return this.#rateOf(payer)?.waitMs(this.#deps.clock.now(), count) ?? 0;
   }
@@ -373,7 +424,7 @@ export class Usage {
     return tally;
   }
 
-  /** Forgets the owners that hold nothing and owe nothing of their rate. */
+  /** Removes the tallies of owners that have no holdings and whose rate limit has fully recovered. */
   #sweep(): void {
     const now = this.#deps.clock.now();
     if (now - this.#sweptAtMs < sweepPeriodMs) return;
@@ -396,27 +447,29 @@ export class Usage {
   }
 }
 
-/** The sums of a node that a holding adds to. */
+/** The node-wide objects that a holding updates. */
 interface HoldingPlace {
   readonly held: { all: number; stored: number };
   readonly isStored: boolean;
-  /** That of `Payer.part`. */
+  /** The holding of `Payer.part`, which receives the same counts but no bytes. */
   readonly part: Holding | undefined;
   readonly backstop: HeapBackstop | undefined;
   readonly meter: UsageMeter | undefined;
 }
 
-/** What one connection or session adds to the counts of its owner. */
+/** The resources that one connection, session or request charges to its owner. `close` releases all of them. */
 export class Holding {
   readonly usage: Usage;
   readonly payer: Payer;
   readonly #place: HoldingPlace;
   readonly #own: Record<Held, number> = { ...noCounts };
-  /** How often it holds each shared message. */
+  /** Number of references to each shared message. */
   #shared: Map<object, number> | undefined;
+  /** The owner's counts. `undefined` once the holding is closed. */
   #tally: Tally | undefined;
   #bytes = 0;
   #queueBytes = 0;
+  /** The part of `#bytes` that was charged through `keep`. */
   #keptBytes = 0;
 
   constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingPlace) {
@@ -426,22 +479,25 @@ export class Holding {
     this.#place = place;
   }
 
-  /** Only a tenant has one. */
+  /** The traffic meter, if the owner is a tenant. */
   get meter(): UsageMeter | undefined {
     return this.#place.meter;
   }
 
-  /** Its estimated bytes of the heap. */
+  /** Estimated heap bytes charged to this holding. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Says how the node closes this connection from outside when nothing else saves its heap. `close` MUST NOT wait for the client. */
+  /** Lets `HeapBackstop` close this external connection as a last resort. `close` MUST NOT wait for the client. */
   allowClosing(close: (why: string) => void): void {
     if (this.#tally !== undefined) this.#place.backstop?.add(this, close);
   }
 
-  /** Counts bytes of the heap by which a connection grows or shrinks. Returns false, and counts nothing, if there is no capacity for them. */
+  /**
+   * Charges the heap bytes by which a connection grows or shrinks. Returns false, and charges nothing, if there is no
+   * capacity for them.
+   */
   keep(bytes: number): boolean {
     const needsCapacity = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
     if (needsCapacity && !this.usage.hasCapacityToKeep(this.payer.owner)) return false;
@@ -450,12 +506,11 @@ export class Holding {
     return true;
   }
 
-  /** See `Usage.findRefusal`. */
   findRefusal(kind: Held, amount = 1): UsageRefusal | undefined {
     return this.usage.findRefusal(this.payer, kind, amount);
   }
 
-  /** Counts an amount and its estimated bytes of the heap. Negative numbers give them back. After `close` it does nothing. */
+  /** Charges an amount and its estimated heap bytes. Negative numbers release them. Does nothing after `close`. */
   add(kind: Held, amount: number, bytes: number): void {
     if (this.#tally === undefined) return;
     this.#place.part?.add(kind, amount, 0);
@@ -468,7 +523,10 @@ export class Holding {
     this.#tally.queueBytes += bytes;
   }
 
-  /** Takes or gives back a message that other sessions may hold too. Its `bytes` of the heap count once for the queues of the owner. */
+  /**
+   * Adds or removes references to a message that other sessions may also hold. Its heap `bytes` are charged to the
+   * owner's queues only once.
+   */
   share(message: object, change: number, bytes: number): void {
     if (this.#tally === undefined) return;
     const own = (this.#shared ??= new Map<object, number>());
@@ -488,12 +546,12 @@ export class Holding {
     all.delete(message);
   }
 
-  /** Counts the record of a device, which outlives this holding. */
+  /** Charges the record of a device, which outlives this holding. */
   leave(device: string, bytes: number): void {
     if (this.#tally !== undefined) this.usage.left.see(this.payer.owner, device, bytes);
   }
 
-  /** Gives everything back. Idempotent. */
+  /** Releases all charges. Idempotent. */
   close(): void {
     const tally = this.#tally;
     if (tally === undefined) return;
@@ -525,16 +583,19 @@ export function throwRefusal(refusal: UsageRefusal | undefined): void {
   throw new ClusterError(refusal.limit === 'messageBytesMax' ? 'too-large' : 'overloaded', refusal.why, { ran: false });
 }
 
-/** All that an owner can hold. */
+/** All kinds of resources that an owner can hold. */
 export const heldKinds: readonly Held[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
 const noCounts: Record<Held, number> = { connections: 0, sessions: 0, filters: 0, devices: 0, queued: 0, retained: 0 };
 
-/** A quota as the manual names it. `retainedBytesMax` would also read as the option of the broker. */
+/**
+ * Returns the name that the manual uses for a quota. `retainedBytesMax` could be mistaken for the broker option of that
+ * name.
+ */
 export function toQuotaName(field: string): string {
   return field.replace('BytesMax', 'Max');
 }
 
-/** An owner as messages name it. */
+/** Formats an owner for error messages. */
 export function nameOf(owner: string): string {
   return owner === '' ? 'clients without a name' : owner.slice(0, 100);
 }
