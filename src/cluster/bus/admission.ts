@@ -12,10 +12,10 @@ import {
 } from './subscribe-options.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from './subscription-filter.js';
 
-/** Which call wants to be admitted. */
+/** The bus method whose call is being admitted. */
 export type Joining = 'subscribe' | 'respond';
 
-/** Checked options and patterns. */
+/** The validated options and patterns of a subscription or responder. */
 export interface Admitted {
   readonly resolved: ResolvedSubscribeOptions;
   readonly filter: SubscriptionFilter;
@@ -24,14 +24,14 @@ export interface Admitted {
 }
 
 /**
- * Decides whether somebody may subscribe or respond on this node: checks options, access, groups and the number of own
- * lanes.
+ * Decides whether a subscription or responder may be added on this node. Checks its options, access, group, and the
+ * number of dedicated lanes.
  */
 export class Admission {
   readonly #deps: AdmissionDeps;
   readonly #groups = new LocalGroups();
   #orders = 0;
-  /** Subscriptions that have their own lane from every peer. */
+  /** Number of subscriptions that have a dedicated lane from every peer. */
   #lanes = 0;
 
   constructor(deps: AdmissionDeps) {
@@ -39,8 +39,8 @@ export class Admission {
   }
 
   /**
-   * Checks and counts one more; the caller MUST call `leave` at its end. Throws, and counts nothing, if it is not
-   * allowed.
+   * Validates and counts a new subscription or responder; the caller MUST call `leave` when it ends. Throws, and counts
+   * nothing, if it is not allowed.
    */
   admit(joining: Joining, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
     const resolved = resolveSubscribeOptions(options);
@@ -67,23 +67,23 @@ export class Admission {
     return filter;
   }
 
-  /** Throws when other nodes could not be told of the subscription. */
+  /** Throws if the subscription could not be announced to other nodes. */
   assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
     if (this.#deps.outlet !== undefined) assertTravels(options, filter);
   }
 
-  /** The strategy that members of this node use for a group. */
+  /** The strategy that this node's members of a group use. */
   findStrategy(group: string): CurrentGroupStrategy | undefined {
     return this.#groups.findStrategy(group);
   }
 
-  /** An admitted subscription or responder has ended. */
+  /** Releases the group membership and lane of a subscription or responder that has ended. */
   leave(joining: Joining, options: ResolvedSubscribeOptions): void {
     this.#groups.leave(options, kinds[joining]);
     if (joining === 'subscribe' && hasLane(options)) this.#lanes -= 1;
   }
 
-  /** Throws when this node already has as many own lanes as peers accept. */
+  /** Throws if this node already has as many dedicated lanes as peers accept. */
   #assertLaneFree(): void {
     if (this.#deps.outlet === undefined || this.#lanes < lanesOfNodeMax) return;
     throw new ClusterError(
@@ -99,7 +99,6 @@ export class Admission {
   }
 }
 
-/** Dependencies of `Admission`. */
 export interface AdmissionDeps {
   /** This node's name. */
   readonly self: string;

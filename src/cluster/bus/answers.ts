@@ -1,30 +1,33 @@
 import type { ClusterError } from '../../base/errors.js';
 
-/** A request as it goes to one node. */
+/** A request as it is sent to one node. */
 export interface BusRequest {
   readonly topic: string;
   readonly value: unknown;
-  /** See `packedOption`. */
+  /** The value in encoded form, if the requester supplied it. See `packedOption`. */
   readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** Groups in which this node was chosen to answer. */
+  /** Groups in which the target node was chosen to respond. */
   readonly groups: readonly string[];
-  /** Whether responders outside groups should answer as well. */
+  /** Whether responders outside groups should respond as well. */
   readonly plain: boolean;
   readonly key: string;
-  /** It runs no handler, and only asks whether a responder has the topic: an end without an error says yes. See `hasTopic`. */
+  /**
+   * Marks a probe, which runs no handler and only checks whether a responder serves the topic. Ending without an error
+   * means yes. See `hasTopic`.
+   */
   readonly isQuestion?: boolean;
 }
 
 /**
- * An option of `respond` for scalebus itself: a function that says whether the responder has a topic of its pattern now.
- * Other nodes ask that before they send a request. So a request that no node has taken has certainly not run, even if a
- * node stands still, and the topics need no rows in the interest table.
+ * Internal option of `respond`: a function that checks whether the responder currently serves a topic of its pattern.
+ * Other nodes probe this before they send a request. A request that no node has accepted has therefore certainly not
+ * run, even if a node is stalled, and the topics need no rows in the interest table.
  */
 export const hasTopic: unique symbol = Symbol.for('scalebus.hasTopic');
 
-/** Receives the answers of one source. */
+/** Receives the responses of one source. */
 export interface AnswerSink {
   onAnswer(value: unknown, headers: Readonly<Record<string, string>>): void;
   /** Called exactly once, last, with an error if the source failed. MAY be called before `ask` returns. */
@@ -33,14 +36,14 @@ export interface AnswerSink {
 
 /** One request in progress at one source. */
 export interface AnswerSource {
-  /** Allows more answers. */
+  /** Grants credit for more responses. */
   request(count: number): void;
   /** Stops the source; the sink is not called any more. */
   cancel(): void;
 }
 
-/** The source of a request that was over before it began. */
+/** The source of a request that ended before it started. */
 export const noAnswers: AnswerSource = { request: () => undefined, cancel: () => undefined };
 
-/** Answers that a source may send before it is asked for more. */
+/** Number of responses that a source may send before it needs more credit. */
 export const answerCredit = 16;

@@ -4,7 +4,7 @@ import type { Tracing } from '../../io/metrics/tracing.js';
 
 /** The event bus as gateways, rules and guests see it. The public `EventBus` adds the RxJS forms. */
 export interface BusApi {
-  /** Present while this node makes spans. */
+  /** Present while this node records tracing spans. */
   readonly tracing?: Tracing | undefined;
   /** Present in the bus of a node. */
   readonly forwarding?: BusForwarding;
@@ -22,21 +22,27 @@ export interface BusApi {
    * not confirm.
    */
   publishConfirmed(topic: string, value: unknown, options?: ConfirmOptions): Promise<ConfirmReport>;
-  /** True if such an event would certainly reach no other node now, so that `publish` is as safe as waiting for its delivery. */
+  /**
+   * Returns true if such an event would certainly reach no other node now, so that `publish` is as safe as waiting for
+   * its delivery.
+   */
   staysLocal?(topic: string, options: PublishOptions): boolean;
   /**
    * Calls `handler` for each event. An error in the handler is counted and reported to `onFault`; it affects nobody
    * else.
    */
   subscribe(patterns: string | readonly string[], handler: EventHandler, options?: SubscribeOptions): BusSubscription;
-  /** Sends a request and takes the first answer. Rejects with `no-responders` at once, or with `deadline-exceeded`. */
+  /**
+   * Sends a request and resolves with the first response. Rejects immediately with `no-responders`, or later with
+   * `deadline-exceeded`.
+   */
   request(topic: string, value: unknown, options?: RequestOptions): Promise<BusEvent>;
   /**
-   * Sends a request to all responders and yields the answers as they arrive. Ends at `answersMax`, after `stallMs`
-   * without an answer, or when all responders are done.
+   * Sends a request to all responders and yields the responses as they arrive. Ends at `answersMax`, after `stallMs`
+   * without a response, or when all responders are done.
    */
   requestMany(topic: string, value: unknown, options?: RequestManyOptions): AsyncIterable<BusEvent>;
-  /** Answers requests on a pattern. An error in the handler reaches the requester with the code `remote`. */
+  /** Responds to requests on a pattern. An error in the handler reaches the requester with the code `remote`. */
   respond(pattern: string | readonly string[], handler: RespondHandler, options?: SubscribeOptions): BusSubscription;
 }
 
@@ -61,7 +67,7 @@ export interface BusEvent<T = unknown> {
  */
 export type EventHandler = (event: BusEvent) => unknown;
 
-/** Answers a request. Return an async iterable to send several responses (for `requestMany`). */
+/** Responds to a request. Return an async iterable to send several responses (for `requestMany`). */
 export type RespondHandler = (event: BusEvent, context: RespondContext) => unknown;
 
 /** What a responder gets besides the event. */
@@ -77,11 +83,14 @@ export interface PublishOptions {
    * bytes.
    */
   readonly key?: string;
-  /** Texts that travel with the event. At most 64, and 8192 bytes of names and values together. Local subscriptions get this object, so do not change it. */
+  /**
+   * Strings that travel with the event. At most 64, and 8192 bytes of names and values together. Local subscriptions
+   * get this object, so do not change it.
+   */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. The way to another node does not count.
-   * From 0 to 2^31 - 1. @defaultValue no limit
+   * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. Time in transit to
+   * another node does not count. From 0 to 2^31 - 1. @defaultValue no limit
    */
   readonly ttlMs?: number;
   /** Groups that do not get the event, such as those that had it in another cluster already. */
@@ -104,13 +113,13 @@ export interface ConfirmOptions extends PublishOptions {
 
 /** Who gets the event, as far as the publisher knows when `publish` returns. */
 export interface Receipt {
-  /** Subscriptions of this node that got it. */
+  /** Number of subscriptions on this node that received the event. */
   readonly local: number;
-  /** Other nodes that it is on its way to. */
+  /** Number of other nodes to which the event is being sent. */
   readonly nodes: number;
-  /** Groups in which a member was chosen. */
+  /** Number of groups in which a member was chosen. */
   readonly groups: number;
-  /** Nodes and subscriptions that should have got it and will not, because a queue was full. */
+  /** Number of nodes and subscriptions that will miss the event because a queue was full. */
   readonly dropped: number;
 }
 
@@ -118,13 +127,16 @@ export interface Receipt {
 export interface ConfirmReport extends Receipt {
   readonly confirmed: readonly string[];
   /**
-   * Nodes that did not confirm in time, and why. A node may have got the event all the same, and after `resent` even
-   * twice.
+   * Nodes that did not confirm in time, and why. Such a node may still have received the event, and if `resent` is
+   * true, even twice.
    */
   readonly missing: readonly {
     readonly node: string;
     readonly why: 'deadline' | 'link-lost' | 'refused' | 'dropped' | 'handler-failed';
-    /** Set if its handlers threw only `invalid-value`, `invalid-topic` or `too-large`: the same event would fail again. */
+    /**
+     * Set if the node's handlers threw only `invalid-value`, `invalid-topic` or `too-large`: the same event would fail
+     * again.
+     */
     readonly isFinal?: true;
   }[];
   /** True when the event was sent again after a lost link: delivery is then at least once. */
@@ -132,8 +144,8 @@ export interface ConfirmReport extends Receipt {
 }
 
 /**
- * All strategies that choose the member of a group for an event. The place in this list is the code on the wire: add new
- * ones at the end.
+ * All strategies that choose the member of a group for an event. The index in this list is the code on the wire: add
+ * new ones at the end.
  */
 export const groupStrategies = ['random', 'local-first', 'oldest', 'by-key', 'least-pending'] as const;
 
@@ -172,17 +184,17 @@ export interface SubscribeOptions {
    * begins. @defaultValue 0
    */
   readonly priority?: number;
-  /** Most events that the handler works on at the same time. @defaultValue 256 */
+  /** Maximum number of events that the handler works on concurrently. @defaultValue 256 */
   readonly concurrencyMax?: number;
   /**
-   * Most events that wait for the handler; `overflow` decides about the next one. From 1 to 10,000,000. @defaultValue
+   * Maximum number of events that wait for the handler; `overflow` decides about the next one. From 1 to 10,000,000. @defaultValue
    * 1024
    */
   readonly queueMax?: number;
   /** What to do when the queue is full. @defaultValue 'drop-oldest' */
   readonly overflow?: OverflowPolicy;
   /**
-   * Only events whose captured segment is in this set. One subscription with a large set costs less than many
+   * Delivers only events whose captured segment is in this set. One subscription with a large set costs less than many
    * subscriptions.
    */
   readonly only?: OnlyValues;
@@ -206,7 +218,7 @@ export interface SubscribeOptions {
 export interface OnlyValues {
   /** The name of the captured segment. */
   readonly capture: string;
-  /** Only events with one of these values in that segment are delivered. */
+  /** An event is delivered only if that segment has one of these values. */
   readonly values: ReadonlySet<string>;
 }
 
@@ -230,7 +242,7 @@ export interface BusSubscription {
   ready(options?: {
     /** Who must know the subscription: this node, or every live peer. */
     readonly scope?: 'local' | 'cluster';
-    /** Longest wait, in milliseconds. */
+    /** Maximum time to wait, in milliseconds. */
     readonly timeoutMs?: number;
   }): Promise<void>;
   /** Grows by one with each `update`. */
@@ -245,13 +257,14 @@ export interface BusSubscription {
   stop(): void;
 }
 
-/** Lets a sender that repeats a topic skip the bus while nobody listens. */
+/** Lets a sender that publishes repeatedly on a topic skip the bus while the topic has no subscribers. */
 export interface BusAudience {
-  /** It only grows. An answer of `isEmpty` holds while it stays the same. */
+  /** Only increases. A result of `isEmpty` stays valid while the revision is unchanged. */
   readonly revision: number;
   /**
-   * True if an event with valid options would have no effect, apart from these groups and subscriptions of any node, and the sender's `own` subscription.
-   * False for a topic that is not in normal form. Throws `invalid-topic`.
+   * Returns true if an event with valid options would have no effect, ignoring the groups and subscriptions in `except`
+   * (on any node) and the sender's `own` subscription. Returns false for a topic that is not in normal form. Throws
+   * `invalid-topic`.
    */
   isEmpty(
     topic: string,
@@ -260,31 +273,37 @@ export interface BusAudience {
   ): boolean;
 }
 
-/** For the MQTT broker, which forwards the messages of very many clients. */
+/** Fast paths for the MQTT broker, which forwards the messages of very many clients. */
 export interface BusForwarding {
   /** @internal */
   readonly audience: BusAudience;
-  /** Other nodes then send only the wanted part of what the subscription matches. It MUST have no group, no `only` and no lane of its own. */
+  /**
+   * Makes other nodes send only those events of the subscription that match the returned patterns. The subscription
+   * MUST have no group, no `only` and no lane of its own.
+   */
   narrow(subscription: BusSubscription): WantedPatterns;
   /**
-   * Publishes with options that the caller has checked. Does nothing and returns `undefined` if the event needs the general methods: for a group, a lossless
-   * subscription on another node, a key, an expiry, a hook or a span.
+   * Publishes with options that the caller has validated. Does nothing and returns `undefined` if the event needs the
+   * general methods, because of a group, a lossless subscription on another node, a key, an expiry, a hook or a span.
    */
   publish(topic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined;
 }
 
-/** Counted patterns in normal form. They end with their subscription. */
+/** A reference-counted set of patterns in normal form. It ends with its subscription. */
 export interface WantedPatterns {
   /** Returns true if the pattern is new. */
   add(pattern: string): boolean;
   delete(pattern: string): void;
 }
 
-/** What became of a forwarded event. */
+/** The outcome of a forwarded event. */
 export interface Forwarded {
-  /** Subscriptions of this node, plus other nodes. */
+  /** Number of local subscriptions plus other nodes that the event reached. */
   readonly reached: number;
-  /** Many events share this promise. It gives the number of their copies that did not arrive within 5 s. `undefined` if there is nothing to wait for. */
+  /**
+   * Resolves with the number of deliveries that did not arrive within 5 s, for all the events that share this promise.
+   * `undefined` if there is nothing to wait for.
+   */
   readonly missing: Promise<number> | undefined;
 }
 
@@ -295,24 +314,24 @@ export interface SubscriptionStats {
   readonly dropped: number;
   readonly failed: number;
   readonly queued: number;
-  /** Only present with `measureEvery`. */
+  /** Timing samples. Present only with `measureEvery`. */
   readonly timing?: SubscriptionTiming | undefined;
 }
 
 /** Measured times of a subscription's events, all by this node's clock. */
 export interface SubscriptionTiming {
   readonly samples: number;
-  /** From the arrival at the subscription until the handler was called. */
+  /** Time from the arrival at the subscription until the handler was called. */
   readonly lagMsMean: number;
   readonly lagMsMax: number;
-  /** Until the handler returned, or its promise settled. */
+  /** Time until the handler returned, or its promise settled. */
   readonly handlerMsMean: number;
   readonly handlerMsMax: number;
 }
 
 /** Options of `request`. */
 export interface RequestOptions extends PublishOptions {
-  /** How long to wait for an answer, in milliseconds. @defaultValue 10000 */
+  /** How long to wait for a response, in milliseconds. @defaultValue 10000 */
   readonly timeoutMs?: number;
   /** Cancels the request. */
   readonly cancel?: CancelToken;
@@ -320,9 +339,9 @@ export interface RequestOptions extends PublishOptions {
 
 /** Options of `requestMany`. */
 export interface RequestManyOptions extends RequestOptions {
-  /** Ends the request after this many answers. @defaultValue no limit */
+  /** Ends the request after this many responses. @defaultValue no limit */
   readonly answersMax?: number;
-  /** Ends the request when no answer came for this long, in milliseconds. @defaultValue no limit */
+  /** Ends the request when no response has arrived for this long, in milliseconds. @defaultValue no limit */
   readonly stallMs?: number;
 }
 
@@ -340,9 +359,9 @@ export type BusFaultKind = 'handler' | 'decode' | 'overflow' | 'listener' | 'uns
 /** An error that no caller can catch, such as an error in a handler. */
 export interface BusFault {
   readonly kind: BusFaultKind;
-  /** The subscription that it concerns. */
+  /** The affected subscription. */
   readonly subscription: string | undefined;
-  /** The topic of the event that it concerns. */
+  /** The topic of the affected event. */
   readonly topic: string | undefined;
   /** The error, or a ClusterError whose `cause` is what was thrown. */
   readonly error: ClusterError;
