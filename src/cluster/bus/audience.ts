@@ -5,17 +5,19 @@ import type { Outlet } from './outlet.js';
 import { isElecting } from './publisher.js';
 import { SubscriptionHandle } from './subscription.js';
 
-/** Dependencies of `Audience`. */
 export interface AudienceDeps {
   readonly delivery: LocalDelivery;
   readonly outlet: () => Outlet | undefined;
-  /** True if publishing does something also without a subscriber: a hook, a check, a span, a count, or the error of a stopped bus. */
+  /**
+   * Returns true if publishing has an effect even without a subscriber: a hook, a value check, a span, a counter, or
+   * the error of a stopped bus.
+   */
   readonly isObserved: () => boolean;
 }
 
-/** See `BusAudience`. */
+/** Checks whether a topic has any receiver, on this node or another, so that a sender can skip publishing. */
 export class Audience implements BusAudience {
-  /** The bus MUST raise it whenever a subscription of any node, or `isObserved`, changes. */
+  /** The bus MUST increment this whenever a subscription on any node, or the result of `isObserved`, changes. */
   revision = 0;
   readonly #deps: AudienceDeps;
 

@@ -1,14 +1,16 @@
 /**
- * Opens when a number of things are done: the handlers of one priority before the next priority, or all handlers before
- * a `handled` confirmation. A new barrier has one hold, which its creator settles after the last `hold`.
+ * A countdown latch. It waits for the handlers of one priority before the next priority starts, or for all handlers
+ * before a `handled` confirmation. A new barrier has one hold, which its creator settles after the last `hold`.
  */
 export class Barrier {
+  /** Number of holds that are not settled yet. The barrier is open at zero. */
   #open = 1;
   #failed = 0;
+  /** The part of `#failed` that came from `refuse`. */
   #invalid = 0;
-  /** A hold failed because its event was dropped, so the same event may succeed later. */
+  /** True if a hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
-  /** Most barriers have one waiting function, and need no list. */
+  /** The first waiting callback. Most barriers have only one, and so need no array. */
   #first: (() => void) | undefined;
   #others: (() => void)[] | undefined;
 
@@ -16,17 +18,17 @@ export class Barrier {
     return this.#open === 0;
   }
 
-  /** Holds that failed: a handler threw, or the event was dropped. */
+  /** Number of holds that failed because a handler threw or the event was dropped. */
   get failed(): number {
     return this.#failed;
   }
 
-  /** Every failure so far is one that the same event would cause again. */
+  /** True if there are failures, and the same event would cause all of them again. */
   get isFinal(): boolean {
     return this.#failed > 0 && this.#failed === this.#invalid;
   }
 
-  /** Ends one hold with a failure that lies in the event itself. */
+  /** Fails one hold because the event itself is invalid. */
   refuse(): void {
     this.#invalid += 1;
     this.settle(false);
@@ -36,7 +38,7 @@ export class Barrier {
     this.#open += 1;
   }
 
-  /** Ends one hold. The last one runs the waiting functions, in order. */
+  /** Releases one hold. Releasing the last one runs the waiting callbacks, in order. */
   settle(succeeded: boolean): void {
     if (!succeeded) this.#failed += 1;
     this.#open -= 1;
@@ -48,13 +50,13 @@ export class Barrier {
     if (others !== undefined) for (const run of others) run();
   }
 
-  /** Ends one hold whose event reached no handler. */
+  /** Fails one hold because its event reached no handler. */
   drop(): void {
     this.hasDropped = true;
     this.settle(false);
   }
 
-  /** Calls `run` once when the barrier opens; at once if it is open. */
+  /** Calls `run` once when the barrier opens, or synchronously if it is already open. */
   whenOpen(run: () => void): void {
     if (this.isOpen) run();
     else if (this.#first === undefined) this.#first = run;

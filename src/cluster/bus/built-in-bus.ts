@@ -4,13 +4,16 @@ import type { BusBypass } from './bypass.js';
 import type { EventBus } from './event-bus.js';
 import { builtIn } from './subscribe-options.js';
 
-/** A bus with what features need beside the methods for programs. */
+/** The public bus plus the internal methods that features need. */
 export type FeatureBus = EventBus & { readonly bypass: BusBypass };
 
-/** The view of a bus that scalebus itself uses. Its subscriptions and responders have `isBuiltIn`; all others are the program's. */
+/**
+ * Creates the view of a bus that scalebus itself uses. Its subscriptions and responders have `isBuiltIn`; all others
+ * belong to the application.
+ */
 export function createBuiltInBus(bus: FeatureBus): FeatureBus {
   const mark = { [builtIn]: true };
-  // What is relayed, such as an event of `publishAt`, keeps its `meta` also on a node without contexts.
+  // A relayed event, such as one from `publishAt`, keeps its `meta` even on a node without contexts.
   const relay = <Options extends PublishOptions>(options: Options | undefined): Options | undefined =>
     options?.headers?.[metaHeader] === undefined ? options : { ...options, ...mark };
   return {

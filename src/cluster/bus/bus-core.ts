@@ -72,14 +72,24 @@ import { Subscriber, type SubscriberHost } from './subscriber.js';
 import { SubscriptionHandle, type SubscriptionOwner } from './subscription.js';
 import { createSubscriptionFilter } from './subscription-filter.js';
 
-/** Dependencies of `BusCore`. */
 export interface BusCoreDeps extends EventBusDeps {
   readonly contexts?: NodeContexts | undefined;
 }
 
 /**
- * The bus of one node. It keeps the subscriptions and connects publishing, local delivery, requests and, in a cluster,
- * other nodes.
+ * The event bus of one node. The application and the features call it, directly or through the views of
+ * `createContextBus` and `createBuiltInBus`.
+ *
+ * It owns the lifecycle of subscriptions and responders, and delegates the rest: `Admission` validates new ones,
+ * `Publisher` routes events, `LocalDelivery` runs local handlers, and `BusRequests` handles requests. The `Outlet`
+ * connects it to other nodes, and is absent in a bus without a cluster.
+ *
+ * The bus runs from its construction until `end`. After that, publishing, subscribing and requesting fail with
+ * `stopped`. Invariants:
+ * - Adding, updating or closing a subscription updates `delivery`, `followers`, `audience.revision` and the outlet in
+ *   the same synchronous step.
+ * - The outlet is notified only of subscriptions and responders with the option `broker`.
+ * - Errors of handlers and listeners go to `onFault`, and are never thrown to a publisher.
  */
 export class BusCore implements EventBus {
   readonly delivery: LocalDelivery;
@@ -94,7 +104,7 @@ export class BusCore implements EventBus {
   readonly #publisher: Publisher;
   readonly #faults = new Listeners<BusFault>();
   readonly #undelivered = new Listeners<Undelivered>();
-  /** Called when the bus stops, by what waits for something until then. */
+  /** Callbacks of pending waits, called with the reason when the bus stops. */
   readonly #ends = new Listeners<string>();
   readonly #subscribers = new Set<Subscriber>();
   readonly #admission: Admission;
@@ -165,8 +175,8 @@ export class BusCore implements EventBus {
   }
 
   /**
-   * Gets the topic of each event that `publish` has taken, to count them. It is not a subscription: receipts and publishers do not notice it.
-   * MUST NOT throw.
+   * Callback that counts published events by topic. It is not a subscription, so receipts and publishers do not notice
+   * it. MUST NOT throw.
    */
   get onPublished(): ((topic: string) => void) | undefined {
     return this.#onPublished;
@@ -189,7 +199,10 @@ export class BusCore implements EventBus {
     return receipt;
   }
 
-  /** A program without contexts sends no `meta`, not even in headers that it forwards. With contexts, its view of the bus has replaced the header. */
+  /**
+   * Removes the `meta` header of an application without contexts, even from headers that it forwards. With contexts,
+   * the application's view of the bus has already replaced that header.
+   */
   #screen<Options extends PublishOptions>(options: Options): Options {
     const screened = withoutMeta(options);
     return screened === options || this.#deps.contexts !== undefined || builtIn in options ? options : screened;
@@ -201,14 +214,14 @@ export class BusCore implements EventBus {
     );
   }
 
-  /** Begins or ends making spans. */
+  /** Enables or disables tracing. */
   setTracing(tracing: Tracing | undefined): void {
     this.tracing = tracing;
     this.#host.tracing = tracing;
     this.audience.revision += 1;
   }
 
-  /** Sets the one listener for the end of each handler of the program. */
+  /** Sets the single listener that is called whenever an application handler finishes. */
   listenProgress(listener: () => void): void {
     this.#host.onProgress = listener;
   }
@@ -220,7 +233,7 @@ export class BusCore implements EventBus {
 
   publishMany(topic: string, values: Iterable<unknown>, options: PublishOptions = noOptions): Receipt {
     checkValueList(values);
-    // Also when the list is empty.
+    // Validate the options even if the list is empty.
     if (options !== noOptions) checkPublishOptions(options);
     let [local, nodes, groups, dropped] = [0, 0, 0, 0];
     for (const value of values) {
@@ -276,7 +289,7 @@ export class BusCore implements EventBus {
   }
 
   observe(patterns: string | readonly string[], options: SubscribeOptions = {}): BusObservable {
-    // Checked now, so that the caller sees the error and not the first observer.
+    // Validate now, so that the caller gets the error rather than the first observer.
     resolveSubscribeOptions(options);
     createSubscriptionFilter(patterns, options.only);
     const contexts = builtIn in options ? undefined : this.#deps.contexts;
@@ -324,14 +337,14 @@ export class BusCore implements EventBus {
     return this.#faults.add(listener);
   }
 
-  /** True when the access hook must be asked about each event. */
+  /** True if the access hook must be called for each event. */
   get isGuarded(): boolean {
     return this.#hooks.allow !== undefined;
   }
 
   /**
-   * Asks the access hook about an event or request from another node. A hook that throws allows nothing; its error is a
-   * fault.
+   * Runs the access hook for an event or request from another node. If the hook throws, access is denied and the error
+   * is reported to `onFault`.
    */
   isAllowed(request: AccessRequest): boolean {
     try {
@@ -347,7 +360,7 @@ export class BusCore implements EventBus {
     return this.#undelivered.add(listener);
   }
 
-  /** Reports events that will not arrive, or may not, to the program. */
+  /** Notifies the application of events that will not arrive, or may not. */
   reportUndelivered(undelivered: Undelivered): void {
     this.#undelivered.tellEach(undelivered, (error) => this.#reportThrow(error, undefined));
   }
@@ -403,7 +416,7 @@ export class BusCore implements EventBus {
     return this.#outlet?.links() ?? [];
   }
 
-  /** The strategy that members of this node use for a group. */
+  /** The strategy that this node's members of a group use. */
   findGroupStrategy(group: string): CurrentGroupStrategy | undefined {
     return this.#admission.findStrategy(group);
   }
@@ -414,8 +427,8 @@ export class BusCore implements EventBus {
   }
 
   /**
-   * Ends every subscription, settles everything that waits, and refuses all further calls with this reason. A second call
-   * does nothing.
+   * Ends every subscription, settles all pending operations, and refuses all further calls with this reason.
+   * Idempotent.
    */
   end(reason?: string): void {
     if (this.#stopped) return;
@@ -430,13 +443,16 @@ export class BusCore implements EventBus {
     } finally {
       this.requests.stop(this.#stopReason);
       this.#outlet?.stop();
-      // Lanes have reported what they know; the rest stays unknown.
+      // The lanes have reported the outcomes that they know, so expire the remaining confirmations.
       this.#deadlines.expireAll();
       this.#ends.tell(this.#stopReason);
     }
   }
 
-  /** Calls `run` with the reason when the bus stops, or soon if it has stopped. The returned function stops listening. */
+  /**
+   * Calls `run` with the reason when the bus stops, or after this turn if it has already stopped. The returned function
+   * stops listening.
+   */
   #whenStopped(run: (reason: string) => void): Unlisten {
     if (!this.#stopped) return this.#ends.add(run);
     let isListening = true;
@@ -474,6 +490,10 @@ export class BusCore implements EventBus {
     return new SubscriptionHandle(subscriber, this.#subscriberOwner);
   }
 
+  /**
+   * Wraps a handler so that it runs in the context of its event, with middleware. A built-in handler runs outside any
+   * context.
+   */
   #inContext(handler: EventHandler, { id, isBuiltIn }: ResolvedSubscribeOptions, order: number): EventHandler {
     const { contexts } = this.#deps;
     if (contexts === undefined) return handler;
@@ -488,7 +508,8 @@ export class BusCore implements EventBus {
         return result;
       });
       if (!run.isOver || !isThenable(outcome)) return outcome;
-      // Only a middleware goes on. If the event kept its place for that, a burst would overflow the queue of a synchronous handler.
+      // The handler is done and only a middleware is still running. Do not wait for it, or a burst would overflow the
+      // queue of a synchronous handler.
       outcome.then(undefined, (thrown: unknown) =>
         this.reportFault({ kind: 'handler', subscription, topic, error: ClusterError.from(thrown, 'handler-failed') }),
       );

@@ -17,7 +17,10 @@ export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
   });
 }
 
-/** The handler may never have run, so it could not catch this. */
+/**
+ * Log message for an unauthorized event. The handler may never have run, so the advice to catch the error would be
+ * wrong.
+ */
 const refusalText =
   'an event was refused as unauthorized: check its sender, and the guards and middleware of its handler';
 

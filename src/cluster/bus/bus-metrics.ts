@@ -43,7 +43,7 @@ export const busMetrics = {
   undecodable: declareCounter('scalebus_bus_events_undecodable_total', 'Events whose value could not be read'),
   malformed: declareCounter('scalebus_bus_frames_malformed_total', 'Malformed frames and records from peers'),
   unknownRecords: declareCounter('scalebus_bus_records_unknown_total', 'Skipped records of unknown kinds'),
-  /** They are in flight, or were dropped. */
+  /** These events are in flight, or were dropped. */
   unacknowledged: declareGauge<'node'>(
     'scalebus_bus_link_unacknowledged',
     'Events for a node that it has not acknowledged',
@@ -51,7 +51,7 @@ export const busMetrics = {
   heldBytes: declareGauge<'node'>('scalebus_bus_link_held_bytes', 'Bytes of events held for a node'),
 };
 
-/** The bus metrics about other nodes. */
+/** The bus counters for traffic with other nodes. */
 export class BusMetrics {
   readonly sent: Counter;
   readonly refused: Counter;
@@ -84,7 +84,7 @@ export class BusMetrics {
   }
 }
 
-/** Makes the counter of events that subscriptions of this node drop. */
+/** Creates the counter of events that this node's subscriptions drop. */
 export function createDroppedCounter(metrics: Metrics | undefined): Counter | undefined {
   return metrics && busMetrics.dropped.in(metrics);
 }

@@ -30,10 +30,9 @@ import type { Responder } from './responder.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 
-/** The timeout of a request without its own. */
+/** Default timeout of a request. */
 export const requestTimeoutMs = 10_000;
 
-/** Dependencies of `BusRequests`. */
 export interface BusRequestsDeps {
   readonly clock: Clock;
   readonly random: Random;
@@ -41,11 +40,21 @@ export interface BusRequestsDeps {
   readonly outlet: Outlet | undefined;
   readonly hooks: BusHooks;
   readonly checkValues: boolean;
-  /** Missing in a bus without other nodes. */
+  /** Makes the errors of local responders look like those of other nodes. Undefined in a bus without a cluster. */
   readonly origin?: ErrorOrigin;
 }
 
-/** Sends requests to responders here and on other nodes, and lets the responders of this node answer. */
+/**
+ * Request and response on the bus. `BusCore` calls it to send this node's requests, and the cluster layer calls
+ * `answerFor` with the requests of other nodes.
+ *
+ * A request goes to every matching responder outside a group, and to one member of each group. The requester chooses
+ * the node for each group, and that node chooses its member. Responders on suspected nodes are used only if no other
+ * responder is certain to serve the topic. The targets are fixed when the request starts; an `OpenRequest` then
+ * collects their responses and enforces the deadline.
+ *
+ * A request is in `#open` from its start until its caller stops reading, so that `stop` can fail it.
+ */
 export class BusRequests {
   readonly #deps: BusRequestsDeps;
   readonly #trie = new TopicTrie<Responder, readonly Responder[]>((responders) => responders);
@@ -77,7 +86,7 @@ export class BusRequests {
     return [...this.#responders];
   }
 
-  /** The responders of a topic, this node's first. */
+  /** Lists the responders of a topic, those of this node first. */
   explain(topic: string): Explanation['responders'] {
     const here = this.#trie.find(topic).match;
     const groups = new Set(here.flatMap(({ options }) => (options.group === undefined ? [] : [options.group.name])));
@@ -134,7 +143,8 @@ export class BusRequests {
   }
 
   /**
-   * Answers a request from another node: by the groups that this node was chosen for, and by responders outside groups.
+   * Serves a request from another node, with one member of each group that this node was chosen for, and with the
+   * responders outside groups.
    */
   answerFor(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
     const responders = this.#choose(request.topic, { ...request, foreign: true });
@@ -148,7 +158,7 @@ export class BusRequests {
       source,
       expiresAt: undefined,
     });
-    // A connection keeps the context of whoever opened it, which handlers must not get.
+    // A connection keeps the async context of the code that opened it, which must not leak into handlers.
     return runOutside(() => answerAll(responders, event, sink, request));
   }
 
@@ -195,11 +205,11 @@ export class BusRequests {
     const sound = remote.filter(({ isSuspect }) => !isSuspect);
     const targets = this.#targetsAmong(sound, topic, evaluated, options);
     if (sound.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
-    // A suspect node is mostly just slow, so `no-responders` would be a guess.
+    // A suspected node is usually just slow, so do not report `no-responders` without trying it.
     return this.#targetsAmong(remote, topic, evaluated, options);
   }
 
-  /** The responders of this node and of `remote` that get a request. */
+  /** Selects the responders that get a request, among those of this node and `remote`. */
   #targetsAmong(
     remote: readonly RemoteResponder[],
     topic: string,
@@ -229,7 +239,9 @@ export class BusRequests {
     return targets;
   }
 
-  /** The responders of this node that should answer: all outside groups, and one of each group in `ask.groups`. */
+  /**
+   * Selects the responders of this node that should respond: all outside groups, and one of each group in `ask.groups`.
+   */
   #choose(topic: string, ask: LocalAsk): readonly Responder[] {
     const wanting = this.#trie
       .find(topic)
@@ -297,7 +309,10 @@ function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusReques
   return { ...target, question: (sink) => outlet.ask(responder, question, sink) };
 }
 
-/** A member whose node stops is chosen only if no other node has one. */
+/**
+ * Checks whether a local group member can be chosen. While this node is stopping, it can only if no other node has a
+ * member.
+ */
 function isCandidate(
   { options, isLeaving }: Responder,
   remote: readonly { readonly groups: readonly { readonly name: string }[] }[],
@@ -322,7 +337,7 @@ function responderToCandidate(responder: Responder): Candidate {
   };
 }
 
-/** Joins the answers of several responders of this node into one source. */
+/** Runs several responders of this node, and merges their responses into one source. */
 function answerAll(
   responders: readonly Responder[],
   event: SharedEvent,
@@ -356,7 +371,7 @@ function answerAll(
     ),
   );
   return {
-    // Credit goes to the responder that gave the oldest answer.
+    // Each unit of credit goes to the responder of the oldest response that has not been credited yet.
     request: (count) => {
       for (const index of order.splice(0, count)) sources[index]?.request(1);
     },
@@ -366,7 +381,7 @@ function answerAll(
   };
 }
 
-/** An AbortSignal as a `CancelToken`. However many requests share the signal, it gets one event listener. */
+/** Adapts an `AbortSignal` to a `CancelToken`. However many requests share the signal, it gets one event listener. */
 class AbortToken implements CancelToken {
   readonly #signal: AbortSignal;
 

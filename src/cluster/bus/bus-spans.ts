@@ -4,7 +4,7 @@ import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
 import { checkEventOptions } from './event-options.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
-/** Publishes or requests inside a span. `send` gets the options with the headers of the trace. */
+/** Publishes or requests inside a span. `send` gets the options with the trace headers added. */
 export function traceSend<Options extends PublishOptions, Result>(
   tracing: Tracing,
   {
@@ -55,7 +55,7 @@ function isTraceable(tracing: Tracing, topic: string, options: PublishOptions): 
     checkEventOptions(options);
     return typeof topic === 'string' && typeof options === 'object';
   } catch {
-    // The caller gets this error from the call without a span.
+    // The untraced call will throw the same error to the caller.
     return false;
   }
 }

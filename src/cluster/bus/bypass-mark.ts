@@ -1,23 +1,30 @@
 import { hashText } from '../../base/hash.js';
 
 /**
- * The header that names the subscriptions which get an event in another way. It exists only between two nodes, and programs cannot set it.
- * With this prefix, brokers of every release neither take it from clients nor give it to them.
+ * The header that lists the subscriptions to skip, because they get the event by another path. It exists only between
+ * two nodes, and applications cannot set it. Because of its `mqtt-` prefix, brokers of every release neither accept it
+ * from clients nor pass it to them.
  */
 export const bypassHeader = 'mqtt-bypass';
 
-/** The mark of an event that is only for the groups that its node was chosen for. All other subscriptions have had it. */
+/**
+ * The header value for an event that is only for the groups for which the receiving node was chosen. All other
+ * subscriptions have already received it.
+ */
 export const groupOnlyMark = 'group-only';
 
 /** A peer without this capability would ignore `groupOnlyMark`, and deliver the event twice. */
 export const groupOnlyCapability = 'group-only-1';
 
-/** It names the topic, because a rule on an older node sees the header and copies it to its outputs. */
+/**
+ * Creates the value of `bypassHeader`. It includes a hash of the topic, because a rule on an older node sees the header
+ * and copies it to its outputs.
+ */
 export function createMark(topic: string, subscriptions: readonly string[]): string {
   return `${hashText(topic)}\n${subscriptions.join('\n')}\n`;
 }
 
-/** True if the mark was made for this topic and names the subscription. */
+/** Checks whether the mark was created for this topic and lists the subscription. */
 export function isBypassed(mark: string, topic: string, subscription: string | undefined): boolean {
   return subscription !== undefined && mark.includes(`\n${subscription}\n`) && mark.startsWith(`${hashText(topic)}\n`);
 }

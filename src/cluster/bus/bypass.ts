@@ -12,43 +12,62 @@ import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { Draft } from './hooks.js';
 
-/** The receivers that the bus leaves out. */
+/** The receivers that the bus skips for one event. */
 export interface Bypassed {
   readonly groups: readonly string[];
   /** The ids of subscriptions without a group. */
   readonly subscriptions: readonly string[];
-  /** The event may wait for others on its way to other nodes, until this calls `send`. A later event without it takes it along. */
+  /**
+   * If set, the event may be held back for batching on its way to other nodes, until this function calls `send`. A
+   * later event without this option flushes it too.
+   */
   readonly later?: ((send: () => void) => void) | undefined;
 }
 
 /**
- * An option of `subscribe` for scalebus itself, for a subscription that `Bypassed.subscriptions` can name. Other nodes learn its id, so that they need
- * not send an event that passes it. The value is the handler for those events whose publisher, or a later priority, waits for the result.
+ * Internal option of `subscribe`, for a subscription that `Bypassed.subscriptions` can name. Other nodes learn its id,
+ * so that they need not send events that bypass it. The value is the handler for events whose result the publisher, or
+ * a later priority, waits for.
  */
 export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler');
 
-/** An option of `subscribe` for scalebus itself. The handler reports its failures, and throws only to tell the publisher. So they are no faults of the bus. */
+/**
+ * Internal option of `subscribe`. The handler reports its own failures and throws only to notify the publisher, so the
+ * bus does not pass them to `onFault`.
+ */
 export const reportsFailures: unique symbol = Symbol.for('scalebus.reportsFailures');
 
-/** An option of `subscribe` for scalebus itself. It wraps the handler together with the hook `onDeliver`, so it sees each event as it has arrived. */
+/**
+ * Internal option of `subscribe`. It wraps the handler together with the `onDeliver` hook, so it sees each event
+ * unmodified.
+ */
 export const aroundDelivery: unique symbol = Symbol.for('scalebus.aroundDelivery');
 
-/** The options of `subscribe` for scalebus itself. */
+/** The internal options of `subscribe`. */
 export interface SinkOptions {
   readonly [aroundDelivery]?: (deliver: EventHandler) => EventHandler;
   readonly [reportsFailures]?: true;
   readonly [awaitedHandler]?: EventHandler;
 }
 
-/** Gets an event as the hooks have left it, with its topic in normal form, before anybody else does. */
+/**
+ * Chooses the receivers to skip. It gets the event after the hooks and before any receiver, with its topic in normal
+ * form.
+ */
 export type ChooseBypassed = (draft: Draft) => Bypassed;
 
-/** For a module that brings an event to some of its receivers by itself, because they must not miss it. */
+/**
+ * Internal bus API for a module that delivers an event to some receivers by its own path, because they must not miss
+ * it.
+ */
 export interface BusBypass {
   /** True if a hook may change the topic of an event. */
   readonly mayChangeTopics: boolean;
   readonly audience: BusAudience;
-  /** Like `publish`, or with a `level` like `publishConfirmed`. Its report says `dropped` for a full queue, and `handler-failed` only for other failures. */
+  /**
+   * Like `publish`, or like `publishConfirmed` if `level` is set. The report has `dropped` for a full queue, and
+   * `handler-failed` only for other failures.
+   */
   publish(
     topic: string,
     value: unknown,
@@ -56,17 +75,27 @@ export interface BusBypass {
     choose: ChooseBypassed,
   ): Receipt | Promise<ConfirmReport>;
   /**
-   * Gives an event that a member has left behind to another member of its group and to nobody else, and waits until it is handled.
-   * `except` MUST name the nodes without `groupOnlyCapability`. Rejects with `too-large` if the headers have no space for the mark.
+   * Hands an event that a group member did not handle to another member, and to nobody else, and waits until it is
+   * handled. `except` MUST list the nodes without `groupOnlyCapability`. Rejects with `too-large` if the headers have
+   * no space for the mark.
    */
   passOn(event: BusEvent, group: string, except: readonly string[], timeoutMs: number): Promise<ConfirmReport>;
-  /** The node whose member of a group would get an event now. `except` names other nodes that are not chosen. */
+  /**
+   * Returns the node whose member of a group would get an event now. `except` lists other nodes that must not be
+   * chosen.
+   */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined;
-  /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. `undefined` without that hook. */
+  /**
+   * Returns the event as the `onDeliver` hook passes it to a subscription, and throws what the hook throws. `undefined`
+   * if there is no such hook.
+   */
   readonly viewOf: ((event: BusEvent, subscription: string) => BusEvent | undefined) | undefined;
 }
 
-/** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no space for the mark. */
+/**
+ * Returns the options and the mark with which an event skips the chosen receivers. Throws `too-large` if the headers
+ * have no space for the mark.
+ */
 export function leaveOut(
   draft: Draft,
   choose: ChooseBypassed,
@@ -74,7 +103,7 @@ export function leaveOut(
   const { groups, subscriptions, later } = choose(draft);
   const given = draft.options;
   const exceptGroups = given.exceptGroups === undefined ? groups : groups.concat(given.exceptGroups);
-  // A spread with a field behind it would make a new hidden class for each event.
+  // A spread followed by a field would create a new V8 hidden class for each event.
   const options = Object.assign({}, given, { exceptGroups });
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
@@ -82,7 +111,7 @@ export function leaveOut(
   return { options, mark, later, subscriptions };
 }
 
-/** Few and short headers need no exact count, because a character has at most three bytes. */
+/** Fast upper bound that avoids an exact byte count for small headers: a UTF-16 code unit takes at most three bytes. */
 function surelyFits(mark: string, headers: PublishOptions['headers']): boolean {
   let count = 1;
   let length = bypassHeader.length + mark.length;

@@ -2,19 +2,23 @@ import { groupsWonMax } from '../../base/limits.js';
 import type { Candidate } from './machine/group.js';
 import type { RouteLane, RouteMember } from './outlet.js';
 
-/** Another node's members of a group as one candidate. */
+/** Represents all of another node's members of a group as one candidate. */
 export function memberToCandidate(member: RouteMember): Candidate {
   const { node, epoch, order, members, inFlight, hasCapacity } = member;
   return { name: node, epoch, order, local: false, members, inFlight, isFull: !hasCapacity };
 }
 
-/** One lossless member on the chosen node. It has the same name there, so that all nodes choose alike. */
+/**
+ * Represents one lossless member on the chosen node. It has the same name on that node, so that all nodes make the same
+ * choice.
+ */
 export function laneToCandidate({ key, order, inFlight, hasCapacity }: RouteLane): Candidate {
   return { name: key, epoch: 0, order, local: true, members: 1, inFlight, isFull: !hasCapacity };
 }
 
 /**
- * Adds a group to those that a node was chosen for; false when the node has as many as one event or request may name.
+ * Records that a node was chosen for a group. Returns false if the node already has as many groups as one event or
+ * request can name.
  */
 export function addWinner(winners: Map<string, string[]>, node: string, group: string): boolean {
   const won = winners.get(node);

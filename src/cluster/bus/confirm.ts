@@ -7,7 +7,6 @@ import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
 import { checkConfirmOptions } from './publish-options.js';
 import type { Publisher, Watch, Watched } from './publisher.js';
 
-/** Dependencies of `publishConfirmed`. */
 export interface ConfirmDeps {
   readonly clock: Clock;
   readonly deadlines: TimerWheel;
@@ -38,7 +37,10 @@ export function publishConfirmed(
   });
 }
 
-/** A confirmed publish that only plain subscriptions of this node get. Thousands wait for one write of a stream, so it is small. */
+/**
+ * A confirmed publish that reaches only ungrouped subscriptions of this node. This is a smaller variant of
+ * `Confirmation`, because thousands can wait for a single write of a stream.
+ */
 class LocalConfirmation implements WheelEntry {
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
@@ -73,7 +75,7 @@ class LocalConfirmation implements WheelEntry {
     this.#report([{ node: this.#deps.self, why: 'deadline' }]);
   }
 
-  /** After the deadline, the promise ignores this report. */
+  /** If the deadline has passed, the promise is already resolved and ignores this report. */
   #end({ failed, isFinal, hasDropped }: Barrier): void {
     const { deadlines, self } = this.#deps;
     deadlines.cancel(this);
@@ -89,11 +91,16 @@ class LocalConfirmation implements WheelEntry {
 }
 
 /**
- * One confirmed publish in progress. A node may get several copies, on several lanes: it has confirmed when all of them
- * have.
+ * Tracks one confirmed publish. `publishConfirmed` sends the event, passes the result to `begin`, and gets the report
+ * through `whenDone`. The lanes report the outcome of each copy of the event to `settle`.
+ *
+ * A node may get several copies, on several lanes, and has confirmed only when all of them are confirmed. If a copy was
+ * certainly not handled, its groups choose another member, which adds new copies. The report is produced exactly once:
+ * when no copy is pending, or at the deadline.
  */
 class Confirmation implements Watch, ConfirmListener, WheelEntry {
   readonly level: ConfirmLevel;
+  /** Opens when the local handlers are done. Set only for the level `handled`. */
   readonly done: Barrier | undefined;
   readonly choose: ChooseBypassed | undefined;
   wheelNext: WheelEntry | undefined;
@@ -101,14 +108,18 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   wheelSlot = -1;
   wheelTick = 0;
   readonly #self: string;
+  /** The result of sending. `undefined` until `begin`. */
   #watched: Watched | undefined;
-  /** For each copy without an outcome, its node. */
+  /** The target node of each copy that has no outcome yet. */
   readonly #open: string[] = [];
   readonly #confirmed: string[] = [];
+  /** The latest failure of each node that had one. */
   #missing: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
+  /** Nodes that certainly did not handle their copy, and so are excluded when a group chooses again. */
   #lost: Set<string> | undefined;
-  /** Tell the lanes that nobody waits any more, so that they release the event. */
+  /** Callbacks that notify the lanes when nobody is waiting any more, so that they release the event. */
   readonly #releases: (() => void)[] = [];
+  /** Outcomes that arrived before `begin`. */
   #early: (readonly [EventCopy, ConfirmOutcome])[] | undefined;
   #resent = false;
   #isOver = false;
@@ -143,7 +154,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     this.#end();
   }
 
-  /** Takes the result of sending. Outcomes that arrived earlier are handled now. */
+  /** Takes the result of sending, and processes the outcomes that arrived earlier. */
   begin(watched: Watched): void {
     const { accepted, refused, receipt } = watched;
     const early = this.#early ?? noOutcomes;
@@ -160,7 +171,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     if (this.#open.length === 0) this.#end();
   }
 
-  /** Copies without an outcome have missed the deadline. */
+  /** Produces the report. Copies without an outcome count as having missed the deadline. */
   #end(): void {
     const run = this.#onDone;
     const watched = this.#watched;
@@ -192,7 +203,10 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     for (const copy of refused) this.#miss(copy, 'dropped');
   }
 
-  /** A subscription of this node got the event: it has confirmed, or will when its handlers are done. */
+  /**
+   * Records that a local subscription got the event. This node confirms immediately or, with `done`, when its handlers
+   * finish.
+   */
   #takeLocal(done: Barrier | undefined): void {
     if (done === undefined) {
       this.#confirmed.push(this.#self);
@@ -219,7 +233,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   #miss(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
-    // Programs were promised `handler-failed` for a full queue too.
+    // The public API promises `handler-failed` for a full queue too. Only the bypass reports `dropped`.
     const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
     const why = outcome === 'handler-dropped' ? dropped : outcome;
     (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);

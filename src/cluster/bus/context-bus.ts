@@ -3,12 +3,15 @@ import type { NodeContexts } from '../rpc/node-contexts.js';
 import { requestTimeoutMs } from './bus-requests.js';
 import type { BusRequestOptions, EventBus } from './event-bus.js';
 
-/** The view of a bus for a program that uses contexts. What it sends has the current context; what built-in modules send has none. */
+/**
+ * Creates the view of a bus for an application that uses contexts. Everything that it sends carries the current
+ * context; messages of built-in modules carry none.
+ */
 export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBus {
   const toAsked = <Options extends BusRequestOptions>(options: Options): Options => {
     if (!areSound(options)) return options;
     const timeoutMs = contexts.limitMs(options.timeoutMs ?? requestTimeoutMs);
-    // A signal would replace the token.
+    // Add no signal if the caller gave a `cancel` token, because the signal would replace it.
     const signal = options.cancel === undefined ? contexts.joinSignal(options.signal) : undefined;
     return { ...contexts.addHeaders(options), timeoutMs, ...(signal && { signal }) };
   };

@@ -12,11 +12,10 @@ export interface BypassDeps extends ConfirmDeps {
   readonly audience: BusAudience;
   readonly publisher: Publisher;
   readonly hooks: BusHooks;
-  /** Throws `stopped`. */
+  /** Throws `stopped` if the bus has stopped. */
   readonly checkRunning: () => void;
 }
 
-/** Makes the bypass of a bus. */
 export function createBypass(deps: BypassDeps): BusBypass {
   const { core, audience, publisher, checkRunning } = deps;
   const { onPublish, onDeliver } = deps.hooks;

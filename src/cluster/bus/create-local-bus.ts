@@ -43,9 +43,9 @@ export interface LocalBusOptions extends Given<typeof localBusFields> {}
 export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop(): void } {
   const options = read(localBusFields, given, { of: 'createLocalBus' });
   const { name, random = createNodeRandom() } = options;
-  // The process runs on while a request waits for its answer or deadline.
+  // Keep the process alive while a request waits for its response or deadline.
   const clock = options.clock ?? holdProcess(new NodeClock());
-  // A bus on simulated time belongs to a test, which prints nothing unless asked.
+  // A bus with its own clock is usually part of a test, so it logs nothing by default.
   const chosen = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
   const logger = limitStacks(chosen, clock);
   // The bus ends with its process, so one epoch is enough.

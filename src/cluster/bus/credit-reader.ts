@@ -3,9 +3,9 @@ import { ClusterError } from '../../base/errors.js';
 import type { CreditRequest, CreditSource } from '../rpc/credit-source.js';
 
 /**
- * Reads a credit source as an async iterable. At most `aheadMax` values are requested in advance. It requests more when
- * half of them are taken, so that a database cursor can fetch several rows at a time. The producer starts with the
- * first `next`.
+ * Reads a credit source as an async iterable. At most `aheadMax` values are requested in advance. More are requested
+ * when half of them are consumed, so that a database cursor can fetch several rows at a time. The producer starts with
+ * the first `next`.
  */
 export function readCredit(source: CreditSource<unknown>, aheadMax: number): AsyncIterable<unknown> {
   return { [Symbol.asyncIterator]: () => new CreditReader(source, aheadMax) };
@@ -16,7 +16,7 @@ class CreditReader implements AsyncIterator<unknown> {
   readonly #abort = new AbortController();
   readonly #queue: BoundedQueue<unknown>;
   #listener: ((count: number) => void) | undefined;
-  /** Requested values that the producer has not sent yet. */
+  /** Number of requested values that the producer has not sent yet. */
   #asked = 0;
   #hasBegun = false;
   #end: End | undefined;
@@ -40,7 +40,7 @@ class CreditReader implements AsyncIterator<unknown> {
     }
   }
 
-  /** The consumer needs no more values: aborts the producer's signal. */
+  /** Called when the consumer needs no more values. Aborts the producer's signal. */
   return(): Promise<IteratorResult<unknown>> {
     this.#finish({ kind: 'complete' });
     this.#queue.clear();
@@ -96,7 +96,7 @@ class CreditReader implements AsyncIterator<unknown> {
     this.#abort.abort();
   }
 
-  /** Values that were sent before the end are still read. */
+  /** Records the first end. Values that are already queued can still be read. */
   #finish(end: End): void {
     this.#end ??= end;
     this.#wakeUp();

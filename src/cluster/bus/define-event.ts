@@ -7,30 +7,33 @@ import { conversionKey, type EventConversion, type RefusedEvent } from './event-
 import type { BusObservable } from './observe.js';
 import { decodeWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.js';
 
-/** The names in braces of a topic. */
+/** The union of the placeholder names in a topic template. */
 export type TopicNames<Topic extends string> = Topic extends `${string}{${infer Name}}${infer Rest}`
   ? Name | TopicNames<Rest>
   : never;
 
-/** An event whose value has passed its schema. Its captures are the names as they were published, not escaped. */
+/** An event whose value has passed its schema. Its captures are the values as they were published, not escaped. */
 export interface DefinedEvent<Names extends string, Value> extends Omit<BusEvent<Value>, 'captures'> {
   readonly captures: Readonly<Record<Names, string>>;
 }
 
-/** A kind of event, without its types. */
+/** An event definition without its type parameters. */
 export interface EventDescription {
   readonly topic: string;
-  /** That of an event without a schema takes every value. */
+  /** For an event without a schema, a schema that accepts every value. */
   readonly schema: StandardSchema;
   readonly description: string | undefined;
 }
 
 interface Where<Names extends string> {
-  /** Only events whose topic has these values for its names. */
+  /** Selects only events whose topic has these placeholder values. */
   readonly where?: Readonly<Partial<Record<Names, string>>>;
 }
 
-/** An event of a stream with the types of a definition. The types of streams are inferred, because the bus does not know streams. */
+/**
+ * A stream event with the types of a definition. The stream's own types are inferred, because the bus does not depend
+ * on streams.
+ */
 type Stored<Event, Names extends string, Value> = Omit<Event, 'value' | 'captures'> & DefinedEvent<Names, Value>;
 
 interface OnGap<Options> {
@@ -121,7 +124,8 @@ export function defineEvent<Topic extends string, In, Out>(
   options?: Omit<EventOptions<In, Out>, 'schema'>,
 ): EventDefinition<TopicNames<Topic>, In, Out>;
 /**
- * The same with the schema as an option. If you name `In`, the compiler knows the names of the topic only if you name `Topic` too.
+ * Defines an event with the schema as an option. If you specify `In`, the compiler knows the placeholder names only if
+ * you specify `Topic` too.
  *
  * @example
  * const paid = defineEvent<{ cents: number }>('/order/{id}/paid');
@@ -142,7 +146,7 @@ export function defineEvent(
   return { topic, schema, description, ...createMethods({ ...options, topic }, decodeWith(schema)) };
 }
 
-/** `parsePattern` would be an eighth of the client for browsers. */
+/** Validates a topic template without `parsePattern`, which would make up an eighth of the browser client. */
 function checkTopic(topic: unknown): void {
   const text = String(topic);
   const names = text.match(placeholder) ?? [];
@@ -154,7 +158,7 @@ function checkTopic(topic: unknown): void {
 
 const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value }) } };
 
-/** The methods of `EventDefinition` without their types. */
+/** Implements the methods of `EventDefinition`, untyped. */
 function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unknown): object {
   const { topic } = declared;
   const known = new Set(Array.from(topic.matchAll(placeholder), ([, name = '']) => name));
@@ -179,7 +183,7 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
     const [pattern, rest, convert] = select(given);
     const parts = pattern.split('/');
     const withCaptures: EventConversion = (event) => convert({ ...event, captures: toCaptures(parts, event.topic) });
-    // Without the names, so that versions of a program with other names share a consumer.
+    // Drop the placeholder names, so that program versions with different names share a consumer.
     return { ...rest, topics: [pattern.replaceAll(placeholder, '*')], [conversionKey]: withCaptures };
   };
   return {
@@ -212,6 +216,7 @@ export interface DeclaredEvent extends EventOptions<unknown, unknown> {
 }
 
 const placeholder = /\{([^{}/]+)\}/g;
+/** Maximum number of event definitions that are recorded per bus. */
 const declaredMax = 1000;
 
 function toSegment(names: object, name: string): string {
@@ -220,7 +225,7 @@ function toSegment(names: object, name: string): string {
   throw new ClusterError('invalid-topic', `give a string for {${name}}, not ${describeGiven(value)}`);
 }
 
-/** A stream gives no captures. */
+/** Extracts the captures from a topic, because stream events have none. */
 function toCaptures(parts: readonly string[], topic: string): Record<string, string> {
   const segments = topic.split('/');
   return Object.fromEntries(
@@ -234,10 +239,13 @@ function toDefined({ topic, headers, source, captures: escaped }: BusEvent, valu
   return { topic, value, headers, source, captures };
 }
 
-/** A file that is shared with browsers takes `defineEvent` from `scalebus/browser`, which is a second copy of this code. */
+/**
+ * Key of the global table of definitions. It is global because a file shared with browsers imports `defineEvent` from
+ * `scalebus/browser`, which is a second copy of this code.
+ */
 const tableKey = Symbol.for('scalebus.events');
 
-/** The kinds of events that were used with a bus, by topic. */
+/** Returns the event definitions that were used with a bus, by topic. */
 export function eventsOf(bus: object): Map<string, DeclaredEvent> {
   if (!(tableKey in globalThis)) Reflect.defineProperty(globalThis, tableKey, { value: new WeakMap() });
   const table: WeakMap<object, Map<string, DeclaredEvent>> = Reflect.get(globalThis, tableKey);

@@ -5,27 +5,27 @@ import type { ResolvedGroup } from './subscribe-options.js';
 
 /** The subscriptions of this node that a topic reaches. It is computed once and cached with the topic. */
 export interface DeliveryPlan {
-  /** For events that this node publishes. */
+  /** Recipients of events that this node publishes. */
   readonly own: Recipients;
-  /** For events from another node's shared lane. */
+  /** Recipients of events that arrive on another node's shared lane. */
   readonly foreign: Recipients;
 }
 
 /** The subscriptions that get events of one origin. */
 export interface Recipients {
   /**
-   * Subscriptions outside groups: smaller priority first, then older first. `receipt.local` is their number; the hot
-   * path reads that.
+   * Subscriptions outside groups, by ascending priority and then oldest first. The hot path reads their number from
+   * `receipt.local`.
    */
   readonly plain: readonly Subscriber[];
-  /** The only subscription in `plain`, if there is exactly one: the usual case. */
+  /** The subscription in `plain`, if there is exactly one, which is the common case. */
   readonly only: Subscriber | undefined;
   readonly groups: readonly RecipientGroup[];
-  /** The member of each group, if no group has several. */
+  /** The single member of each group. Set only if no group has several. */
   readonly soleMembers?: readonly Subscriber[] | undefined;
-  /** True when priorities differ: then the priorities run one after another. */
+  /** True if priorities differ, so that the tiers must run one after another. */
   readonly tiered: boolean;
-  /** What `publish` returns when all of `plain` take the event and nobody else is involved. */
+  /** The result of `publish` when all of `plain` accept the event and there are no other recipients. */
   readonly receipt: Receipt;
 }
 
@@ -34,12 +34,10 @@ export interface RecipientGroup extends ResolvedGroup {
   readonly members: readonly Subscriber[];
 }
 
-/** Nobody got the event. */
+/** The receipt of an event that nobody received. */
 export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups: 0, dropped: 0 });
 
-/**
- * The plan of a single matching subscription; `undefined` if the plan depends on the topic.
- */
+/** Returns the plan for a single matching subscription, or `undefined` if the plan depends on the topic. */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
   if (subscriber.isPlain) return new OnePlan(subscriber);
   if (subscriber.filter.only !== undefined) return undefined;
@@ -51,17 +49,19 @@ export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined
   return plan;
 }
 
-/** For a subscription whose options have changed. */
+/** Invalidates the cached plan of a subscription whose options have changed. */
 export function forgetPlanOfOne(subscriber: Subscriber): void {
   plansOfOne.delete(subscriber);
 }
 
-/** A member of a group, such as a rule, may get the topics of more devices than the cache holds. */
+/**
+ * Plans cached per subscription, because a group member such as a rule may get more device topics than the topic cache
+ * holds.
+ */
 const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
 
 /**
- * Makes the plan for all subscriptions that match a topic. `topic` is undefined for a broadcast: then `only` is not
- * applied.
+ * Builds the plan for all subscriptions that match a topic. `topic` is undefined for a broadcast, which ignores `only`.
  */
 export function buildPlan(subscribers: readonly Subscriber[], topic: string | undefined): DeliveryPlan {
   if (subscribers.length === 0) return emptyPlan;
@@ -85,7 +85,10 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
   };
 }
 
-/** True if all are plain, have one priority and stand in their order. Thousands lie far apart in memory, so each further pass is slow. */
+/**
+ * Checks whether all subscriptions are plain, have the same priority and are already sorted. This fast path needs one
+ * pass; with thousands of subscriptions scattered in memory, each further pass is slow.
+ */
 function areAlike(subscribers: readonly Subscriber[]): boolean {
   const priority = subscribers[0]?.options.priority;
   let order = -Infinity;

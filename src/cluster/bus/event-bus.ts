@@ -33,7 +33,7 @@ export interface EventBus extends BusApi {
   /** The events of some patterns as a cold Observable; see `BusObservable`. */
   observe(patterns: string | readonly string[], options?: SubscribeOptions): BusObservable;
   /**
-   * Like `BusApi.request`. An AbortSignal cancels the request: responders are told, and the promise rejects with
+   * Like `BusApi.request`. An AbortSignal cancels the request: responders are notified, and the promise rejects with
    * `cancelled`.
    */
   request(topic: string, value: unknown, options?: BusRequestOptions): Promise<BusEvent>;
@@ -101,7 +101,7 @@ export interface BusRespondContext extends RespondContext {
   readonly signal: AbortSignal;
 }
 
-/** Answers a request. Return an async iterable to send several responses (for `requestMany`). */
+/** Responds to a request. Return an async iterable to send several responses (for `requestMany`). */
 export type BusRespondHandler = (event: BusEvent, context: BusRespondContext) => unknown;
 
 /** One subscription as `subscriptions()` shows it. */
@@ -113,7 +113,7 @@ export interface SubscriptionInfo extends SubscriptionStats {
 /** Events that another node did not acknowledge. Reported once, as soon as it is known. */
 export type Undelivered = UnknownDelivery | UnsentEvents | RefusedEvents;
 
-/** Sent and never acknowledged: some may have arrived, others not; nobody can know. */
+/** Events that were sent and never acknowledged. Any of them may or may not have arrived. */
 export interface UnknownDelivery {
   readonly kind: 'unknown';
   readonly node: string;
@@ -124,7 +124,7 @@ export interface UnknownDelivery {
   readonly to: number;
 }
 
-/** Accepted and never sent: they certainly did not arrive. */
+/** Events that were accepted and never sent, so they certainly did not arrive. */
 export interface UnsentEvents {
   readonly kind: 'unsent';
   readonly node: string;
@@ -133,8 +133,8 @@ export interface UnsentEvents {
 }
 
 /**
- * Arrived at a node where the chosen group had no member any more. Other subscriptions there got them. Confirmed events
- * are not reported here: another member gets them, or the confirm report says `refused`.
+ * Events that arrived at a node where the chosen group no longer had a member. Other subscriptions there got them.
+ * Confirmed events are not reported here: another member gets them, or the confirm report says `refused`.
  */
 export interface RefusedEvents {
   readonly kind: 'refused';
@@ -143,22 +143,20 @@ export interface RefusedEvents {
   readonly count: number;
 }
 
-/** Dependencies of a bus. */
 export interface EventBusDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly self: NodeId;
-  /** Gets errors of fault listeners. @defaultValue none */
+  /** Logs errors that `onFault` listeners throw. @defaultValue none */
   readonly logger?: Logger;
-  /** Gets the number of dropped events. @defaultValue none */
+  /** Counts dropped events. @defaultValue none */
   readonly metrics?: Metrics;
-  /** @internal Counts the requests of responders that still run after their requester has gone. */
+  /** @internal Limits the memory of responders that are still running after their requester has gone. */
   readonly late?: LateHandlers | undefined;
-  /** @internal With it, the errors of this node's responders look like those of other nodes. */
+  /** @internal Makes the errors of this node's responders look like those of other nodes. */
   readonly origin?: ErrorOrigin;
 }
 
-/** Options of a bus. */
 export interface EventBusOptions {
   /** Functions that see, change or forbid events. */
   readonly hooks?: BusHooks;

@@ -1,25 +1,26 @@
 import type { BusEvent } from './api.js';
 
-/** Returns the event as a program gets it. Throws for a value that the program must not get. */
+/**
+ * Converts an event to the form that the application receives. Throws for a value that the application must not get.
+ */
 export type EventConversion = (event: BusEvent) => BusEvent;
 
 /**
- * The option by which `defineEvent` gives its conversion to `observe`, to a reading and to a consumer. The symbol is global, because the
- * definition may come from `scalebus/browser`, which is a second copy of that code.
+ * The option with which `defineEvent` passes its conversion to `observe`, to a stream read and to a consumer. The
+ * symbol is global, because the definition may come from `scalebus/browser`, which is a second copy of that code.
  */
 export const conversionKey: unique symbol = Symbol.for('scalebus.conversion');
 
-/** The conversion among some options. */
 export function findConversion(options: object): EventConversion | undefined {
   return Reflect.get(options, conversionKey);
 }
 
-/** The gap that a reading reports for an event whose value the schema has refused. */
+/** The gap that a stream read reports for an event whose value fails the schema. */
 export interface RefusedEvent {
-  /** The sequence of the event, and the next one. */
+  /** The sequence of the event; `to` is the next sequence. */
   readonly from: number;
   readonly to: number;
   readonly reason: 'invalid';
-  /** What the schema said. */
+  /** The schema's error message. */
   readonly message: string;
 }
