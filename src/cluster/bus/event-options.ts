@@ -5,10 +5,12 @@ import { utf8Length } from '../../base/text.js';
 import type { PublishOptions } from './api.js';
 import { bypassHeader } from './bypass-mark.js';
 
-/** The options that every published event may have. */
+/** Names of the options that every published event may have. */
 export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
 
-/** Checks these options; throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`. */
+/**
+ * Validates the options in `eventNames`. Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
+ */
 export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
   if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
     throw optionError('exceptGroups', 'give a list of names', exceptGroups);
@@ -24,7 +26,7 @@ function checkKey(key: string): void {
 }
 
 function isWithin(text: string): boolean {
-  // UTF-8 needs at most three bytes for each UTF-16 unit, so most texts need no counting.
+  // UTF-8 needs at most three bytes per UTF-16 code unit, so most strings need no exact count.
   return text.length * 3 <= headersBytesMax || utf8Length(text) <= headersBytesMax;
 }
 
@@ -38,7 +40,7 @@ function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
   checkHeaderTexts(headers);
 }
 
-/** Throws `invalid-options` for a header that is no text, and `too-large` for more than a receiver accepts. */
+/** Throws `invalid-options` for a header that is not a string, and `too-large` for more than a receiver accepts. */
 export function checkHeaderTexts(headers: Readonly<Record<string, string>>): void {
   let count = 0;
   let bytes = 0;

@@ -3,7 +3,7 @@ import { readCaptures, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from './api.js';
 import { isBypassed } from './bypass-mark.js';
 
-/** No headers; shared and frozen. */
+/** The shared, frozen value for an event without headers. */
 export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
 
 /** An event on its way to the subscriptions of this node. All subscriptions that do not convert it share one object. */
@@ -13,9 +13,9 @@ export class SharedEvent implements BusEvent {
   readonly headers: Readonly<Record<string, string>>;
   readonly source: string;
   readonly captures: Readonly<Record<string, string>> = noHeaders;
-  /** The event is not delivered later than this. */
+  /** The time after which the event is no longer delivered. */
   readonly expiresAt: MonotonicMs | undefined;
-  /** A lossless subscription has reserved a place for it. */
+  /** True if a lossless subscription has reserved queue space for this event. */
   readonly isPromised: boolean;
   readonly #mark: string | undefined;
   #packed: Uint8Array | undefined;
@@ -31,18 +31,21 @@ export class SharedEvent implements BusEvent {
     this.#packed = metadata.packed;
   }
 
-  /** The value of an event as `packInSlices` has encoded it, if it was published with `packedOption` or has arrived so. */
+  /**
+   * Returns the value as encoded by `packInSlices`, if the event was published with `packedOption` or arrived in that
+   * form.
+   */
   static findPacked(event: BusEvent): Uint8Array | undefined {
     return #packed in event ? event.#packed : OwnEvent.findPacked(event);
   }
 
-  /** For an event whose value may have changed. */
+  /** Discards the encoded value of an event whose value may have changed. */
   static forgetPacked(event: BusEvent): void {
     if (#packed in event) event.#packed = undefined;
     else OwnEvent.forgetPacked(event);
   }
 
-  /** True for a subscription that gets this event in another way; see `BusBypass`. */
+  /** Checks whether a subscription must skip this event, because it gets it by another path. See `BusBypass`. */
   isBypassing(subscription: string | undefined): boolean {
     return this.#mark !== undefined && isBypassed(this.#mark, this.topic, subscription);
   }
@@ -54,7 +57,7 @@ export interface EventMetadata {
   readonly source: string;
   readonly expiresAt: MonotonicMs | undefined;
   readonly isPromised?: boolean;
-  /** See `createMark`. */
+  /** Lists the subscriptions that skip the event. See `createMark`. */
   readonly mark?: string | undefined;
   readonly packed?: Uint8Array | undefined;
 }
@@ -82,7 +85,7 @@ export class OwnEvent implements BusEvent {
     this.#packed = value === event.value ? SharedEvent.findPacked(event) : undefined;
   }
 
-  /** `SharedEvent.expiresAt` of either kind of event. */
+  /** Returns the expiry time of a `SharedEvent` or an `OwnEvent`. */
   static findExpiry(event: BusEvent): MonotonicMs | undefined {
     if (event instanceof SharedEvent) return event.expiresAt;
     return #expiresAt in event ? event.#expiresAt : undefined;

@@ -11,20 +11,20 @@ export interface Explanation {
   readonly subscriptions: readonly ExplainedSubscription[];
   readonly nodes: readonly ExplainedNode[];
   readonly groups: readonly ExplainedGroup[];
-  /** Who answers requests on the topic. */
+  /** The nodes that respond to requests on the topic. */
   readonly responders: readonly { readonly node: string; readonly plain: number; readonly groups: readonly string[] }[];
 }
 
 /** A subscription of this node. */
 export interface ExplainedSubscription {
   readonly id: string;
-  /** Its matching patterns. */
+  /** The subscription's patterns that match the topic. */
   readonly patterns: readonly string[];
   readonly group: string | undefined;
   readonly priority: number;
-  /** Whether it gets events that this node publishes. */
+  /** Whether the subscription gets events that this node publishes. */
   readonly local: boolean;
-  /** Whether it gets events that other nodes publish. */
+  /** Whether the subscription gets events that other nodes publish. */
   readonly broker: boolean;
 }
 
@@ -38,14 +38,14 @@ export interface ExplainedNode {
   readonly linked: boolean;
   /** True while the membership suspects it: groups do not choose it. */
   readonly suspect: boolean;
-  /** Events for it that are not acknowledged. */
+  /** Number of events for the node that are not acknowledged. */
   readonly inFlight: number;
 }
 
 /** A group; one member gets the event. */
 export interface ExplainedGroup {
   readonly name: string;
-  /** In the word that a member gave, which may be an old name. */
+  /** The strategy as a member specified it, which may be an old name. */
   readonly strategy: GroupStrategy;
   readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];
   /** The node that would be chosen now with the topic as key; `undefined` where the choice is random. */

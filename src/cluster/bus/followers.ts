@@ -3,14 +3,14 @@ import type { BusEvent } from './api.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 
 /**
- * The subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes make these events only for them: a subscription
- * to `/**` does not count.
+ * Tracks the subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes produce spans and
+ * log events only while such a subscription exists; one to `/**` does not count.
  */
 export class Followers {
   /** Called after each change. */
   onChange: (() => void) | undefined;
   readonly #patterns = new Map<object, readonly TopicPattern[]>();
-  /** What the followed events' topics begin with; computed on first use after a change. */
+  /** Prefixes of the topics whose traces are followed. Computed on first use after a change. */
   #beginnings: readonly string[] | undefined;
 
   set(owner: object, patterns: readonly TopicPattern[]): void {
@@ -27,7 +27,7 @@ export class Followers {
     return [...this.#patterns.values()].flat().some(({ text }) => text.startsWith(prefix));
   }
 
-  /** False if certainly nobody follows the traces that begin on this topic. */
+  /** Returns false if certainly nobody follows the traces that begin on this topic. */
   mayFollow(topic: string): boolean {
     this.#beginnings ??= [...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => beginningOf(text)))];
     for (const beginning of this.#beginnings) if (topic.startsWith(beginning)) return true;
@@ -53,17 +53,23 @@ export function isTelemetryTopic(topic: string): boolean {
   return topic.startsWith('/trace/') || topic.startsWith('/logging/');
 }
 
-/** True for a topic of the commands and alarms that nodes tell a history, whatever tenant or prefix stands before it. */
+/**
+ * Checks whether a topic carries *notes*: the commands and alarms that nodes report to a history. Any tenant or prefix
+ * may precede it.
+ */
 export function isNoteTopic(topic: string): boolean {
   return namesNotes(topic) && /\/scalebus\/history\/(?:[^/]+\/[^/]+\/(?:command|alarm)|alarm)\/?$/.test(topic);
 }
 
-/** Only such a pattern gets the events on these topics. */
+/** Checks whether a pattern names the topics of notes explicitly. Only such a pattern receives them. */
 export function namesNotes(pattern: string): boolean {
   return pattern.includes('/scalebus/history/');
 }
 
-/** True for a span, a log line or a note for the history. A program's own events on these topics do not have the header. */
+/**
+ * Checks whether an event is a span, a log line or a note for the history. An application's own events on these topics
+ * do not have the header.
+ */
 export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
   return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));
 }

@@ -12,7 +12,7 @@ export class HandlerMeter {
   readonly #lag = new Span();
   readonly #handler = new Span();
   #seen = 0;
-  /** How long the next event waited. */
+  /** How long the next event to be handled has waited in the queue. */
   #waitedMs = 0;
 
   constructor(clock: Clock, every: number) {
@@ -20,7 +20,7 @@ export class HandlerMeter {
     this.#every = every;
   }
 
-  /** Returns a handler that measures. */
+  /** Wraps a handler so that its calls are measured. */
   wrap(handler: EventHandler): EventHandler {
     return (event) => {
       const lagMs = this.#waitedMs;
@@ -33,7 +33,7 @@ export class HandlerMeter {
       try {
         const result = handler(event);
         if (!isThenable(result)) return result;
-        // `then` of some libraries starts the work, so it is called only once.
+        // In some libraries `then` starts the work, so call it only once.
         const settled = Promise.resolve(result);
         isLater = true;
         void settled.then(end, end);
@@ -44,12 +44,12 @@ export class HandlerMeter {
     };
   }
 
-  /** The current time, for an event that has to wait. */
+  /** Returns the arrival timestamp for an event that is queued. */
   stamp(): MonotonicMs {
     return this.#clock.now();
   }
 
-  /** The next event for the handler has waited since `arrivedAt`. */
+  /** Records that the next event for the handler has been queued since `arrivedAt`. */
   waited(arrivedAt: MonotonicMs): void {
     this.#waitedMs = this.#clock.now() - arrivedAt;
   }

@@ -10,7 +10,10 @@ export interface Draft {
   readonly options: PublishOptions;
 }
 
-/** Who wants to do what. `node` is the name of this node, or of the guest or peer that asks. */
+/**
+ * An operation that the `allow` hook decides about. `node` is the name of this node, or of the guest or peer that
+ * attempts it.
+ */
 export interface AccessRequest {
   readonly action: 'publish' | 'broadcast' | 'subscribe' | 'request' | 'respond';
   readonly topic: string;
@@ -27,25 +30,25 @@ export interface BusHooks {
    */
   readonly onDeliver?: (event: BusEvent, subscription: string) => BusEvent | undefined;
   /**
-   * Says whether somebody may do something. If it returns false, callers on this node and requests from other nodes get
-   * `unauthorized`; events from other nodes are dropped and counted. Both the sending and the receiving node ask their
-   * own hook.
+   * Decides whether an operation is allowed. If it returns false, callers on this node and requests from other nodes
+   * get `unauthorized`; events from other nodes are dropped and counted. Both the sending and the receiving node call
+   * their own hook.
    */
   readonly allow?: (request: AccessRequest) => boolean;
 }
 
-/** Asks the `allow` hook. Throws if it returns a promise, which would otherwise count as true and allow everything. */
+/** Calls the `allow` hook. Throws if it returns a promise, which would otherwise count as true and allow everything. */
 export function isAllowedBy(hooks: BusHooks, request: AccessRequest): boolean {
   return hooks.allow === undefined || assertAtOnce('allow', hooks.allow(request));
 }
 
-/** Throws `unauthorized` when the hook forbids it. */
+/** Throws `unauthorized` if the `allow` hook forbids the operation. */
 export function assertAllowed(hooks: BusHooks, request: AccessRequest): void {
   if (isAllowedBy(hooks, request)) return;
   throw new ClusterError('unauthorized', `${request.node} may not ${request.action} ${request.topic}`);
 }
 
-/** Puts the hook `onDeliver` before the handler of a subscription. */
+/** Wraps the handler of a subscription so that the `onDeliver` hook runs first. */
 export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: string): EventHandler {
   if (onDeliver === undefined) return handler;
   return (event) => {

@@ -4,7 +4,7 @@ export interface BusLinkInfo {
   readonly epoch: number;
   readonly linked: boolean;
   readonly suspect: boolean;
-  /** Events accepted for it. */
+  /** Events accepted for the peer. */
   readonly sent: number;
   /** Events not accepted, because too many were waiting. */
   readonly dropped: number;

@@ -3,13 +3,16 @@ import type { ClusterError } from '../../base/errors.js';
 import type { AnswerSink } from './answers.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 
-/** Passes on what a responder of this node answers, so that the requester sees the same as from another node. */
+/**
+ * Converts the responses and errors of a local responder, so that the requester sees them as it would from another
+ * node.
+ */
 export class LocalAnswers implements AnswerSink {
   readonly #sink: AnswerSink;
   readonly #origin: ErrorOrigin | undefined;
   readonly #checkValues: boolean;
 
-  /** A bus without other nodes has no `origin`, and its errors stay as they are. */
+  /** A bus without a cluster has no `origin`, and its errors pass through unchanged. */
   constructor(sink: AnswerSink, origin: ErrorOrigin | undefined, checkValues: boolean) {
     this.#sink = sink;
     this.#origin = origin;

@@ -25,14 +25,16 @@ import type { SubscriptionFilter } from './subscription-filter.js';
 export class LocalDelivery {
   readonly #trie = new TopicTrie<Subscriber, DeliveryPlan>(buildPlan, { buildOne: buildPlanOfOne });
   readonly #random: Random;
+  /** Events that handlers have published during the current delivery, in order. */
   readonly #later = new BoundedQueue<Later>(laterMax);
+  /** True while `deliver` is on the call stack. */
   #delivering = false;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** Throws `invalid-topic`. */
+  /** Returns the normal form of a topic and its cached delivery plan. Throws `invalid-topic`. */
   find(topic: string): TopicMatch<DeliveryPlan> {
     return this.#trie.find(topic);
   }
@@ -49,7 +51,7 @@ export class LocalDelivery {
     for (const pattern of subscriber.filter.patterns) this.#trie.remove(pattern, subscriber);
   }
 
-  /** The subscription gets no more events of other nodes. They MUST NOT know it any more. */
+  /** Restricts a subscription to local events. It MUST already be withdrawn from the other nodes. */
   keepLocal(subscriber: Subscriber): void {
     this.remove(subscriber);
     subscriber.options = { ...subscriber.options, broker: false };
@@ -65,7 +67,7 @@ export class LocalDelivery {
     subscriber.state.revision += 1;
     for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
     for (const pattern of old.patterns) if (!kept.has(pattern.text)) this.#trie.remove(pattern, subscriber);
-    // A pattern that stays may have a different `only` or other captures.
+    // Invalidate cached plans, because an unchanged pattern may have a different `only` or other captures.
     this.#trie.touch();
   }
 
@@ -77,8 +79,9 @@ export class LocalDelivery {
   }
 
   /**
-   * Delivers an event to the subscriptions outside groups and to the chosen members. Returns how many took it. Each of
-   * them holds `done` until it is finished.
+   * Delivers an event to the subscriptions outside groups and to the chosen members, each of which holds `done` until
+   * it finishes. Returns how many accepted it. A re-entrant call queues the event, and returns the number of
+   * recipients.
    */
   deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
     if (this.#delivering) return this.#deliverLater({ recipients, chosen, event, done, context: captureContext() });
@@ -106,7 +109,7 @@ export class LocalDelivery {
   }
 }
 
-/** Most events that handlers may publish while one event is delivered; further ones are reported as dropped. */
+/** Maximum number of events that handlers may publish during one delivery. Further events are reported as dropped. */
 const laterMax = 1_000_000;
 
 interface Later {
@@ -137,7 +140,10 @@ function deliverNow(
   return taken;
 }
 
-/** A rule or bridge for all topics must not act on the log because an operator looks at it. */
+/**
+ * Delivers spans, log lines and notes only to patterns that name them explicitly. A rule or bridge for all topics must
+ * not start acting on the log just because an operator is watching it.
+ */
 function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   const isNamed = isTelemetryTopic(event.topic) ? isTelemetryTopic : namesNotes;
   const followers = all.filter(({ filter }) => filter.matching(event.topic).some((text) => isNamed(text)));
@@ -152,6 +158,10 @@ function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barri
   return taken;
 }
 
+/**
+ * Offers an event to subscriptions that are sorted by priority. Those of one priority form a tier, which waits for the
+ * previous tier.
+ */
 function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   let taken = 0;
   let before: Barrier | undefined;
@@ -171,7 +181,7 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
   return taken;
 }
 
-/** Ends the tier's own hold and passes its result on to `done`. */
+/** Releases the tier's initial hold, and forwards its result to `done`. */
 function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   if (tier === undefined) return;
   done?.hold();
@@ -179,7 +189,7 @@ function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   tier.settle(true);
 }
 
-/** A tier ends after the previous one, even if nobody in it took the event. */
+/** Makes a tier finish after the previous one, even if none of its subscriptions accepted the event. */
 function openAfter(tier: Barrier, before: Barrier): void {
   tier.hold();
   before.whenOpen(() => tier.settle(true));
@@ -196,7 +206,7 @@ export function isFull(subscriber: Subscriber): boolean {
 
 function memberToCandidate(member: Subscriber): Candidate {
   return {
-    // The name of its lane, so that all publishing nodes choose the same member for a key.
+    // Use the name of the member's lane, so that all publishing nodes choose the same member for a key.
     name: String(member.order),
     epoch: 0,
     order: member.order,

@@ -2,7 +2,6 @@ import { ClusterError } from '../../base/errors.js';
 import type { CurrentGroupStrategy } from './api.js';
 import type { ResolvedSubscribeOptions } from './subscribe-options.js';
 
-/** How somebody takes part in a group. */
 export type MemberKind = 'subscription' | 'responder';
 
 /**
@@ -33,7 +32,7 @@ export class LocalGroups {
     this.#groups.set(group.name, use);
   }
 
-  /** The strategy that members of this node use. */
+  /** The strategy that this node's members of a group use. */
   findStrategy(group: string): CurrentGroupStrategy | undefined {
     return this.#groups.get(group)?.strategy;
   }
@@ -51,7 +50,10 @@ export class LocalGroups {
 interface GroupUse {
   readonly strategy: CurrentGroupStrategy;
   members: number;
-  /** Subscriptions that get events from other nodes, with and without their own lane. */
+  /**
+   * Numbers of subscriptions that get events from other nodes, with a dedicated lane (`lossless`) and without one
+   * (`lossy`).
+   */
   lossless: number;
   lossy: number;
 }

@@ -14,7 +14,7 @@ export interface BusObservable extends Observable<BusEvent> {
   ready(options?: {
     /** Who must know the subscriptions: this node, or every live peer. */
     readonly scope?: 'local' | 'cluster';
-    /** Longest wait, in milliseconds. */
+    /** Maximum time to wait, in milliseconds. */
     readonly timeoutMs?: number;
   }): Promise<void>;
   /** Replaces the patterns and the set of `only` for current and future observers; see `BusSubscription.update`. */
@@ -31,7 +31,7 @@ export type OpenSubscription = (
   onEnd: (error: ClusterError | undefined) => void,
 ) => BusSubscription;
 
-/** Makes the Observable form of a subscription; throws `invalid-options` for `block`. */
+/** Creates the Observable form of a subscription. Throws `invalid-options` for `block`. */
 export function createObservable(
   open: OpenSubscription,
   patterns: string | readonly string[],

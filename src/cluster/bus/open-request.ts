@@ -6,15 +6,17 @@ import type { BusEvent } from './api.js';
 import { SharedEvent } from './event.js';
 import type { AnswerSink, AnswerSource } from './answers.js';
 
-/** A responder of this node, or another node. */
+/** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {
   readonly node: string;
   readonly ask: (sink: AnswerSink) => AnswerSource;
-  /** Asks whether the node has a responder for the topic. If it is there, `ask` follows only a yes. */
+  /**
+   * Probes whether the node has a responder for the topic. If this is defined, the request is sent with `ask` only
+   * after a yes.
+   */
   readonly question?: (sink: AnswerSink) => AnswerSource;
 }
 
-/** How a request runs. */
 export interface OpenRequestOptions {
   readonly clock: Clock;
   readonly topic: string;
@@ -25,25 +27,36 @@ export interface OpenRequestOptions {
 }
 
 /**
- * One request to several targets. Answers wait here until the requester takes them. The request ends at its deadline,
- * after a pause of `stallMs`, after `answersMax` answers, or when all targets are done; targets that are still running
- * are then cancelled.
+ * The requester's state for one request to one or more targets. `BusRequests` calls `start` once, and reads the
+ * buffered responses with `next`. Each response that is read returns one credit to its source.
+ *
+ * A target is being probed (only if it has `question`), is running the request, or has ended. The request ends at its
+ * deadline, after a pause of `stallMs`, after `answersMax` responses, on cancellation, or when all targets have ended.
+ * Targets that are still running are then cancelled, and later responses are ignored.
+ *
+ * If no target was ever sent the request itself, the deadline gives `no-responders` instead of `deadline-exceeded`,
+ * because the request has certainly not run.
  */
 export class OpenRequest {
   readonly #options: OpenRequestOptions;
+  /** The source of each running target, by target index. */
   readonly #sources = new Map<number, AnswerSource>();
+  /** Responses that have not been read yet, each with the index of its target. */
   readonly #answers: { readonly event: BusEvent; readonly source: number }[] = [];
   readonly #cleanups: (() => void)[] = [];
+  /** Indexes of the targets that have ended. A target can end before its source is registered. */
   readonly #ended = new Set<number>();
+  /** Number of targets that have not ended. */
   #open = 0;
-  /** Open targets that have not answered their question. */
+  /** Number of open targets whose probe is still pending. */
   #unsure = 0;
-  /** Nodes that have said neither yes nor no. */
+  /** Nodes whose probe has returned neither yes nor no. The `no-responders` error lists them. */
   readonly #silent = new Set<string>();
   /** Whether any target got the request itself. */
   #isSent = false;
   #taken = 0;
   #over = false;
+  /** The error that `next` throws once the buffered responses are read. */
   #error: ClusterError | undefined;
   #lastFault: ClusterError | undefined;
   #wake: (() => void) | undefined;
@@ -53,7 +66,7 @@ export class OpenRequest {
     this.#options = options;
   }
 
-  /** The last error of a target. */
+  /** The last error of a target. An error from a handler takes precedence over later errors of other kinds. */
   get lastFault(): ClusterError | undefined {
     return this.#lastFault;
   }
@@ -82,7 +95,9 @@ export class OpenRequest {
     });
   }
 
-  /** The next answer, or `undefined` at the end. Throws if the request was cancelled or missed its deadline. */
+  /**
+   * Returns the next response, or `undefined` at the end. Throws if the request was cancelled or missed its deadline.
+   */
   async next(): Promise<BusEvent | undefined> {
     for (;;) {
       const answer = this.#answers.shift();
@@ -100,12 +115,12 @@ export class OpenRequest {
     }
   }
 
-  /** Ends the request with an error; answers that have arrived can still be taken. */
+  /** Ends the request with an error. Responses that have already arrived can still be read. */
   fail(error: ClusterError): void {
     this.#end(error);
   }
 
-  /** Cancels all running targets. */
+  /** Cancels all running targets and discards unread responses. */
   stop(): void {
     this.#end(undefined);
     this.#answers.length = 0;
@@ -121,7 +136,8 @@ export class OpenRequest {
       if (this.#over) return;
       this.#unsure -= 1;
       if (error === undefined || error.code === 'no-responders') this.#silent.delete(target.node);
-      // The request itself is refused in the same way, and that tells the requester why.
+      // After `unauthorized`, send the request anyway: it is refused in the same way, which gives the requester the
+      // reason.
       if (error === undefined || error.code === 'unauthorized') this.#send(target, index);
       else this.#sinkFor(target.node, index).onEnd(undefined);
     };
@@ -130,14 +146,16 @@ export class OpenRequest {
     this.#keep(index, question({ onAnswer: () => undefined, onEnd }));
   }
 
-  /** No target will answer any more. */
+  /** Ends the request when no target can respond any more. */
   #finish(): void {
     if (this.#isSent) return this.#end(undefined);
     const doubt = this.#silent.size === 0 ? '' : `; ${[...this.#silent].join(', ')} could not be asked`;
     this.#end(new ClusterError('no-responders', `no node responds on ${this.#options.topic}${doubt}`));
   }
 
-  /** The request may end while a target is being asked. */
+  /**
+   * Registers the source of a target, unless the request or the target ended synchronously while it was being started.
+   */
   #keep(index: number, source: AnswerSource): void {
     if (this.#over) source.cancel();
     else if (!this.#ended.has(index)) this.#sources.set(index, source);
@@ -186,7 +204,7 @@ export class OpenRequest {
   }
 }
 
-/** What a handler said tells the requester more than the failure of another node does. */
+/** Checks whether an error came from a handler, which is more informative than the failure of another node. */
 function isOfHandler(error: ClusterError | undefined): boolean {
   return error?.ran === true && error.code !== 'no-responders';
 }

@@ -5,7 +5,7 @@ import type { Codec } from '../../io/codec/api.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { BusHooks } from './hooks.js';
 
-/** `BusHooks` has the whole contract, because programs implement it. */
+/** The fields of the option `hooks`. The full contract is documented on `BusHooks`, which applications implement. */
 const hookFields = fields({
   /** Changes an event before it is published, or drops it by returning `undefined`. */
   onPublish: callback<NonNullable<BusHooks['onPublish']>>(),
@@ -15,7 +15,7 @@ const hookFields = fields({
   allow: callback<NonNullable<BusHooks['allow']>>(),
 });
 
-/** Reading copies the hooks, and a method needs the object that it came from. */
+/** Binds each hook to its original object, because parsing copies the hooks and a method needs its `this`. */
 const hooks = converted(hookFields, ({ onPublish, onDeliver, allow }, { value }): BusHooks =>
   withoutUndefined({ onPublish: onPublish?.bind(value), onDeliver: onDeliver?.bind(value), allow: allow?.bind(value) }),
 );

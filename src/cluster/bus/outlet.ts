@@ -7,29 +7,31 @@ import type { Responder } from './responder.js';
 import type { Subscriber } from './subscriber.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
-/** Sends events and requests to other nodes. A bus without a cluster has none. */
+/**
+ * The interface through which the bus sends events and requests to other nodes. A bus without a cluster has no outlet.
+ */
 export interface Outlet {
   /** Finds the nodes that subscribed to a topic, given in normal form. Fast for frequent topics. */
   find(topic: string): Route;
   findOverlap(patterns: readonly TopicPattern[]): Route;
-  /** True if `send` would give a copy to a subscription outside groups. See `Outgoing.bypassed`. */
+  /** Checks whether `send` would send a copy for a subscription outside groups. See `Outgoing.bypassed`. */
   hasReceivers(route: Route, bypassed: readonly string[]): boolean;
-  /** Accepts one copy for each node of the route, with the groups that the node was chosen for. */
+  /** Queues one copy for each node of the route, with the groups that the node was chosen for. */
   send(message: Outgoing): SendResult;
   /**
-   * The fast form for an event without options on a plain route. Returns the number of nodes that the event was
-   * accepted for. Throws `invalid-value`.
+   * Fast path of `send`, for an event without options on a plain route. Returns the number of nodes for which the event
+   * was accepted. Throws `invalid-value`.
    */
   sendPlain(route: Route, topic: string, value: unknown): number;
-  /** Nodes with a link that answer requests on a topic. */
+  /** Returns the linked nodes that respond to requests on a topic. */
   findResponders(topic: string): readonly RemoteResponder[];
-  /** Sends a request to one node. `sink` gets the answers and exactly one end. */
+  /** Sends a request to one node. `sink` gets the responses, and exactly one call of `onEnd`. */
   ask(node: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource;
   subscribed(subscriber: Subscriber): void;
-  /** `before` is the previous filter. */
+  /** Announces the new filter of a subscription. `before` is the previous filter. */
   updated(subscriber: Subscriber, before: SubscriptionFilter): void;
   unsubscribed(subscriber: Subscriber): void;
-  /** `before` is the previous filter; `undefined` for a new responder. */
+  /** Announces a responder. `before` is its previous filter, or `undefined` if it is new. */
   responding(responder: Responder, before?: SubscriptionFilter): void;
   respondingEnded(responder: Responder): void;
   /**
@@ -43,9 +45,9 @@ export interface Outlet {
   links(): readonly BusLinkInfo[];
   /** Throws `group-conflict` when a peer uses another strategy for the group. */
   checkGroup(name: string, strategy: CurrentGroupStrategy): void;
-  /** Calls `run` once when a full lane has capacity again, or at once when this node stops. */
+  /** Calls `run` once when a full lane has capacity again, or immediately when this node stops. */
   whenCapacity(run: () => void): void;
-  /** Ends every lane and reports what is not acknowledged. A second call does nothing. */
+  /** Ends every lane and reports the unacknowledged events. Idempotent. */
   stop(): void;
   /** True when every lane of the route has capacity. Groups are checked separately. */
   hasCapacity(route: Route): boolean;
@@ -56,7 +58,7 @@ export interface Route {
   readonly empty: boolean;
   /** True when all subscriptions outside groups share their node's lane. */
   readonly isPlain: boolean;
-  /** What `publish` returns when all nodes of a plain route accept the event and nobody here subscribed. */
+  /** The result of `publish` when all nodes of a plain route accept the event and there is no local subscriber. */
   readonly receipt: Receipt;
   readonly groups: readonly RouteGroup[];
 }
@@ -73,23 +75,25 @@ export interface RouteGroup {
 export interface RouteMember {
   readonly node: string;
   readonly epoch: number;
-  /** Age of its oldest member: smaller is older. */
+  /** Creation order of the node's oldest member: smaller is older. */
   readonly order: number;
   readonly members: number;
-  /** Events sent to it and not acknowledged. */
+  /** Number of unacknowledged events sent to the node. */
   readonly inFlight: number;
-  /** False while its link is down or the node is suspected. */
+  /** False while the node's link is down or the node is suspected. */
   readonly usable: boolean;
-  /** False while many events wait for it: another member is better, and a lossless source should pause. */
+  /**
+   * False while many events are queued for the node: another member is preferable, and a lossless source should pause.
+   */
   readonly hasCapacity: boolean;
-  /** The lanes of its lossless members. Without lossless members it is empty, and the node itself chooses one. */
+  /** The lanes of the node's lossless members. If empty, the node chooses the member itself. */
   readonly lanes: readonly RouteLane[];
 }
 
 /** A lossless member of a group on another node. */
 export interface RouteLane {
   readonly key: string;
-  /** Age of the member: smaller is older. */
+  /** Creation order of the member: smaller is older. */
   readonly order: number;
   readonly inFlight: number;
   readonly hasCapacity: boolean;
@@ -111,36 +115,44 @@ export interface LaneWinner {
 
 /** One event on its way to other nodes. */
 export interface Outgoing {
-  /** The nodes that get it; `undefined`: only `winners`. */
+  /** The nodes that get the event. If `undefined`, only `winners` get it. */
   readonly route: Route | undefined;
   readonly topic: string;
   /** True when the topic is a pattern, which receivers compare with the patterns of their subscriptions. */
   readonly broadcast: boolean;
   readonly value: unknown;
-  /** See `packedOption`. */
+  /** The value in encoded form, if the publisher supplied it. See `packedOption`. */
   readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly key: string | undefined;
   readonly ttlMs: number | undefined;
   readonly winners: Winners | undefined;
   readonly confirm: ConfirmListener | undefined;
-  /** See `Bypassed`. */
+  /** Lets the event be held back for batching. See `Bypassed.later`. */
   readonly later?: ((send: () => void) => void) | undefined;
-  /** The ids of subscriptions that get the event in another way. A node that has no others gets no copy. */
+  /**
+   * Ids of the subscriptions that get the event by another path. A node that has no other subscription gets no copy.
+   */
   readonly bypassed?: readonly string[] | undefined;
 }
 
-/** Learns what happened to an event. `settle` is called once for each accepted copy; a node may get several copies. */
+/**
+ * Receives the outcomes of a confirmed event. `settle` is called once for each accepted copy; a node may get several
+ * copies.
+ */
 export interface ConfirmListener {
   readonly level: ConfirmLevel;
   settle(copy: EventCopy, outcome: ConfirmOutcome): void;
-  /** The event was sent to this node again, after its link was lost. */
+  /** Called when the event is sent to `node` again after a lost link. */
   resent(node: string): void;
-  /** Calls `run` once when nobody waits any more, or at once if that is already so. */
+  /** Calls `run` once when the publisher stops waiting, or synchronously if it already has. */
   whenOver(run: () => void): void;
 }
 
-/** The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: it got it, and one of its subscriptions did not. `invalid`: its handlers can never take it. */
+/**
+ * The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: the node got it, but one of
+ * its subscriptions dropped it. `invalid`: the node's handlers can never accept it.
+ */
 export type ConfirmOutcome =
   | 'confirmed'
   | 'unsent'
@@ -165,14 +177,17 @@ export interface SendResult {
   readonly refused: readonly EventCopy[];
 }
 
-/** A node that answers requests on a topic. */
+/** Another node that responds to requests on a topic. */
 export interface RemoteResponder {
   readonly node: string;
-  /** Groups that have responders there. Each group gives one answer in the whole cluster. */
+  /** Groups that have responders on that node. Only one member of each group in the whole cluster responds. */
   readonly groups: readonly RouteGroup[];
   /** Number of responders outside groups. */
   readonly plain: number;
-  /** Each of these has only some topics of its pattern. See `hasTopic`. */
+  /**
+   * True if each responder outside groups serves only some topics of its pattern, so the node must be probed first. See
+   * `hasTopic`.
+   */
   readonly isUnsure: boolean;
   /** True while the membership suspects the node. */
   readonly isSuspect: boolean;

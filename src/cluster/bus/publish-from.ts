@@ -19,14 +19,15 @@ import { checkEventOptions, eventNames } from './event-options.js';
 import { closeSource, type Failure, SourceReader } from './source-reader.js';
 import { overflowPolicies, queueLimit } from './subscribe-options.js';
 
-/** Sources of events: read, asked by credit, or pushing. */
+/** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
 export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
 
 /** Options of `publishFrom`. */
 export interface PublishFromOptions extends PublishOptions {
   /**
-   * Waits with the source while nobody is subscribed to the topic, here or on another node. An Observable is subscribed to
-   * when the first subscription appears, and then keeps running. @defaultValue false: values without subscribers are lost
+   * Pauses the source while nobody is subscribed to the topic, here or on another node. An Observable is subscribed to
+   * when the first subscription appears, and then keeps running. @defaultValue false: values without subscribers are
+   * lost
    */
   readonly waitForSubscribers?: boolean;
   /**
@@ -44,13 +45,13 @@ export interface PublishFromOptions extends PublishOptions {
 /** The result of `publishFrom`. */
 export interface PublishFromReport {
   readonly published: number;
-  /** Values that `overflow` dropped before they were published. */
+  /** Number of values that `overflow` dropped before they were published. */
   readonly droppedAtSource: number;
   /** The sum of all receipts. */
   readonly receipt: Receipt;
 }
 
-/** What `publishFrom` needs from the bus. */
+/** The bus operations that `publishFrom` uses, bound to one topic. */
 export interface PublishFromTarget {
   readonly clock: Clock;
   /** Why the bus has stopped; `undefined` while it runs. */
@@ -62,7 +63,7 @@ export interface PublishFromTarget {
   whenCapacity(run: () => void): void;
   /** True when somebody subscribed to the topic, here or on another node. */
   hasSubscribers(): boolean;
-  /** Calls `run` once when that may have changed. */
+  /** Calls `run` once when the result of `hasSubscribers` may have changed. */
   whenSubscribed(run: () => void): void;
   /** Calls `run` with the reason when the bus stops. The returned function stops listening. */
   whenStopped(run: (reason: string) => void): Unlisten;
@@ -103,7 +104,7 @@ async function pull(
     if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
     values = toAsyncIterable(source, options);
   } finally {
-    // The source belongs to this call, also when the options are wrong.
+    // This call owns the source, so close it even if the options are invalid.
     if (values === undefined && isAsyncIterable(source)) void closeSource(source);
   }
   return read(target, values, take, options.waitForSubscribers === true);
@@ -177,8 +178,12 @@ interface PushedSourceDeps {
 }
 
 /**
- * Publishes the values of an Observable. RxJS and other subscriptions call this class and must not see its errors, such
- * as a stopped bus. An error ends the subscription and rejects the caller's promise.
+ * Publishes the values of an Observable. An Observable cannot be paused, so while the topic has no capacity, values
+ * wait in a bounded queue with an overflow policy. The caller's promise resolves when the source has completed and the
+ * queue is empty.
+ *
+ * RxJS and other subscriptions call into this class and must not see its errors, such as a stopped bus. An error ends
+ * the subscription and rejects the caller's promise.
  */
 class PushedSource {
   readonly #deps: PushedSourceDeps;
@@ -187,6 +192,7 @@ class PushedSource {
   #subscription: { unsubscribe(): void } | undefined;
   #dropped = 0;
   readonly #context = captureContext();
+  /** True while a `whenCapacity` callback is registered. */
   #isWaiting = false;
   #isComplete = false;
   #hasFailed = false;
@@ -215,7 +221,7 @@ class PushedSource {
     const { target } = this.#deps;
     this.#guard(() => {
       if (target.hasSubscribers()) this.follow(source);
-      // After the turn, so that no event comes before `subscribe` has returned.
+      // Wait for the end of the turn, so that no event arrives before `subscribe` has returned.
       else target.whenSubscribed(() => target.clock.afterTurn(() => this.#resume(() => this.followLater(source))));
     });
   }
@@ -226,7 +232,10 @@ class PushedSource {
     });
   }
 
-  /** A subscriber ends the wait, and its context must not pass on to the events. */
+  /**
+   * Continues in the publisher's async context. A subscriber ends the wait, and its context must not leak into the
+   * events.
+   */
   #resume(run: () => void): void {
     this.#context.runInAsyncScope(() => this.#guard(run));
   }
@@ -289,7 +298,7 @@ const optionNames: ReadonlySet<string> = new Set<keyof PublishFromOptions>([
   'waitForSubscribers',
 ]);
 
-/** An array needs no waiting; the error names the method that takes arrays. */
+/** Rejects arrays, which need no backpressure. The error points to the method that takes them. */
 function checkSource(source: unknown): void {
   if (typeof source === 'object' && source !== null) {
     if (Symbol.asyncIterator in source) return;

@@ -6,21 +6,23 @@ import { checkEventOptions, eventNames } from './event-options.js';
 import type { BusHooks } from './hooks.js';
 import type { PublishFromOptions } from './publish-from.js';
 
-/** An option of `publish` and `request` for our own features: the `bytes` of `packInSlices`, which other nodes, edges and streams then get. */
+/**
+ * Internal option of `publish` and `request`: the value already encoded by `packInSlices`. Other nodes, edges and
+ * streams then get these bytes.
+ */
 export const packedOption: unique symbol = Symbol('packed value');
 
-/** See `packedOption`. */
 export interface PackedPublishOptions extends PublishOptions {
   readonly [packedOption]?: Uint8Array | undefined;
 }
 
-/** The bytes of `packedOption`, unless a hook may have changed the value. */
+/** Returns the bytes of `packedOption`, unless a hook may have changed the value. */
 export function findPackedOption(options: PackedPublishOptions, hooks: BusHooks): Uint8Array | undefined {
   return hooks.onPublish === undefined ? options[packedOption] : undefined;
 }
 
 /**
- * Checks the options of an event, from a caller here or from a guest, so that receivers accept what leaves this node.
+ * Validates the options of an event from a local caller or a guest, so that receivers accept whatever this node sends.
  * Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
  */
 export function checkPublishOptions(options: PublishOptions): void {
@@ -34,13 +36,11 @@ export function checkHookedOptions(options: PublishOptions): void {
   checkEventOptions(options);
 }
 
-/** Checks the options of a request. */
 export function checkRequestOptions(options: BusRequestOptions): void {
   checkOptionNames(options, requestNames, 'request');
   checkAskOptions(options);
 }
 
-/** Checks the options of a request for many answers. */
 export function checkRequestManyOptions(options: BusRequestManyOptions): void {
   checkOptionNames(options, requestManyNames, 'requestMany');
   const { stallMs, answersMax } = options;
@@ -51,7 +51,6 @@ export function checkRequestManyOptions(options: BusRequestManyOptions): void {
   }
 }
 
-/** Checks the options of a confirmed publish. */
 export function checkConfirmOptions(options: ConfirmOptions): void {
   checkOptionNames(options, confirmNames, 'publishConfirmed');
   const { level, timeoutMs } = options;
@@ -92,13 +91,13 @@ function isAbortSignal(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
 }
 
-/** A text would be published character by character, which is always a mistake. */
+/** Requires an iterable object. A string would be published character by character, which is always a mistake. */
 export function checkValueList(values: unknown): void {
   if (typeof values === 'object' && values !== null && Symbol.iterator in values) return;
   throw optionError('values', 'give an array or another iterable of values', values);
 }
 
-/** The options of each event of `publishFrom`. */
+/** Extracts the options that apply to each event of `publishFrom`. */
 export function toPublishOptions(options: PublishFromOptions): PublishOptions {
   const { key, headers, ttlMs, exceptGroups } = options;
   return {

@@ -31,7 +31,6 @@ import type { Subscriber } from './subscriber.js';
 import { tenantTurnsOf } from './tenant-turns.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 
-/** Dependencies of `Publisher`. */
 export interface PublisherDeps {
   readonly clock: Clock;
   readonly random: Random;
@@ -43,12 +42,27 @@ export interface PublisherDeps {
   readonly checkValues: boolean;
 }
 
-/** Publishes events of this node: chooses a member of each group, sends, delivers locally and makes the receipt. */
+/**
+ * Routes the events that this node publishes. For each call from `BusCore`, it runs the hooks, finds the local
+ * recipients and the route to other nodes, chooses one member of each group, sends, delivers locally, and returns the
+ * receipt. It keeps no state between events.
+ *
+ * `#publishWide` is the general path. Fast paths skip it for events without hooks or groups that stay on this node, or
+ * that have no options and use only shared lanes.
+ *
+ * Invariants:
+ * - An event is queued for other nodes before local handlers run, so events that those handlers publish cannot overtake
+ *   it.
+ * - The publisher chooses the node for each group. That node chooses the member, except that the publisher also chooses
+ *   among lossless members, which have their own lanes.
+ * - A group chooses again only for a confirmed event whose copy was certainly not handled, or through `passOn`.
+ */
 export class Publisher {
   readonly #deps: PublisherDeps;
   readonly #delivery: LocalDelivery;
   readonly #outlet: Outlet | undefined;
   readonly #plainMetadata: EventMetadata;
+  /** True if an `onPublish` or `allow` hook exists, which disables the fast paths. */
   readonly #hooked: boolean;
 
   constructor(deps: PublisherDeps) {
@@ -105,7 +119,7 @@ export class Publisher {
   }
 
   /**
-   * Publishes an event with confirmation. `watch.confirming` learns the outcome of other nodes; each local handler
+   * Publishes a confirmed event. `watch.confirming` receives the outcomes from other nodes, and each local handler
    * holds `watch.done`.
    */
   publishWatched(topic: string, value: unknown, options: PublishOptions, watch: Watch): Watched {
@@ -125,9 +139,12 @@ export class Publisher {
     };
   }
 
-  /** The fast path of a confirmed publish. It does nothing and returns `undefined` if the event has hooks, groups or other nodes. */
+  /**
+   * The fast path of a confirmed publish. Does nothing and returns `undefined` if the event involves hooks, groups or
+   * other nodes.
+   */
   publishHere(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
-    // A function may subscribe while it makes the value.
+    // A value function may add subscriptions while it runs.
     if (this.#hooked || typeof value === 'function') return undefined;
     const found = this.#delivery.find(topic);
     const recipients = found.match.own;
@@ -138,7 +155,7 @@ export class Publisher {
     return local === receipt.local ? receipt : { ...emptyReceipt, local, dropped: receipt.local - local };
   }
 
-  /** See `BusBypass.publish`. */
+  /** Publishes an event that skips the receivers that `choose` selects. See `BusBypass.publish`. */
   publishPast(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
     checkHookedOptions(options);
     const draft = this.#admit(topic, value, options);
@@ -147,7 +164,7 @@ export class Publisher {
     return this.#publishWide(this.#toWide(draft, evaluated, choose), evaluated);
   }
 
-  /** See `BusBypass.passOn`. */
+  /** Hands an event to another member of one group. See `BusBypass.passOn`. */
   passOn(event: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
@@ -173,7 +190,7 @@ export class Publisher {
     };
   }
 
-  /** See `BusBypass.findMember`. */
+  /** Returns the node that would be chosen for a group now. See `BusBypass.findMember`. */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
     const here = findGroup(this.#delivery.find(topic).match.own.groups, group);
     const there = findGroup(this.#outlet?.find(topic).groups ?? noGroups, group);
@@ -202,7 +219,7 @@ export class Publisher {
   /** The fast path to other nodes: no groups and no options. */
   #publishPlain(topic: string, { recipients, route }: PlainTargets, value: unknown): Receipt {
     const evaluated = this.#evaluate(value);
-    // To other nodes first; `#publishWide` says why.
+    // Send to other nodes first, so that events published by local handlers cannot overtake this one.
     const nodes = this.#outlet?.sendPlain(route, topic, evaluated) ?? 0;
     const { receipt } = route;
     const here = recipients.receipt.local;
@@ -251,7 +268,7 @@ export class Publisher {
   }
 
   /**
-   * The general path, for groups, options and confirmations. Reports of devices take it too, because they have a key and
+   * The general path, for groups, options and confirmations. Device reports take it too, because they have a key and
    * headers.
    */
   #publishWide(wide: WideEvent, value: unknown, onSent?: (result: SendResult) => void): Receipt {
@@ -290,7 +307,7 @@ export class Publisher {
     });
   }
 
-  /** Chooses other members for groups whose copy certainly never arrived; leaves out the lost nodes. */
+  /** Chooses new members for groups whose copy certainly never arrived, excluding the `lost` nodes. */
   #sendAgain(
     wide: Omit<WideEvent, 'recipients' | 'route'>,
     value: unknown,
@@ -320,7 +337,7 @@ export class Publisher {
     // The barrier of the first attempt may already be open.
     const done = wide.watch?.done === undefined ? undefined : new Barrier();
     const event = new SharedEvent(wide.topic, value, this.#metadataOf(wide.options));
-    // The failure of the first member has led here, in a context that is not the publisher's.
+    // This runs in the async context of the first member's failure, which is not the publisher's.
     const isLocal = runOutside(() => this.#delivery.deliver(again.recipients, election.chosen, event, done)) > 0;
     return { sent, isLocal, done };
   }
@@ -334,7 +351,8 @@ export class Publisher {
       return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
     }
     const tenant = findBusTenant(wide.topic);
-    // Each rule is a group, and its election is work for this node even if another one runs it.
+    // Charge the tenant: each rule is a group, and choosing its member costs this node time even if another node runs
+    // it.
     if (tenant !== undefined) tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + theirs.length);
     return this.#electAmongMany(wide, theirs, except);
   }
@@ -387,7 +405,10 @@ export class Publisher {
     return candidates[chooseCandidate(strategy, candidates, choice.key, this.#deps.random)]?.name;
   }
 
-  /** The lane of the lossless member that gets the event; `undefined`: the node itself chooses. */
+  /**
+   * Chooses the lane of the lossless member that gets the event. Returns `undefined` if the node chooses the member
+   * itself.
+   */
   #chooseLane(group: RouteGroup | undefined, node: string, key: string): string | undefined {
     const lanes = group?.nodes.find((member) => member.node === node)?.lanes;
     if (group === undefined || lanes === undefined || lanes.length === 0) return undefined;
@@ -424,7 +445,7 @@ export class Publisher {
 /** The default options. The fast path compares by identity. */
 export const noOptions: PublishOptions = Object.freeze({});
 
-/** Follows one confirmed publish. */
+/** Observes one confirmed publish. */
 export interface Watch {
   readonly done: Barrier | undefined;
   readonly confirming: ConfirmListener;
@@ -436,11 +457,11 @@ export interface Watched {
   readonly receipt: Receipt;
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
-  /** Chooses other members for groups whose copy certainly never arrived; leaves out the lost nodes. */
+  /** Chooses new members for groups whose copy certainly never arrived, excluding the `lost` nodes. */
   readonly regroup: (groups: readonly string[], lost: ReadonlySet<string>) => Regrouped;
 }
 
-/** The result of choosing again. */
+/** The result of choosing new group members. */
 export interface Regrouped {
   readonly sent: SendResult;
   /** True when a member on this node was chosen; `done` opens when its handler is done. */
@@ -448,6 +469,7 @@ export interface Regrouped {
   readonly done: Barrier | undefined;
 }
 
+/** An event on the general path, with its local recipients and its route. */
 interface WideEvent {
   readonly topic: string;
   readonly broadcast: boolean;
@@ -465,10 +487,11 @@ interface PlainTargets {
   readonly route: Route;
 }
 
+/** The members that were chosen for an event's groups: `chosen` on this node, and `winners` on other nodes. */
 interface Election {
   readonly chosen: readonly Subscriber[];
   readonly groups: number;
-  /** Groups whose members are all out of reach, or beyond the number that one event may name. */
+  /** Number of groups that have no reachable member, or that exceed the number that one event can name. */
   readonly dropped: number;
   readonly winners: Winners | undefined;
 }
@@ -485,10 +508,10 @@ function groupNames(here: readonly RecipientGroup[], there: readonly RouteGroup[
   return names;
 }
 
-/** The lists of plans and routes never change. */
+/** Index by name for long lists of groups. It never goes stale, because the lists of plans and routes are immutable. */
 const groupPlaces = new WeakMap<object, ReadonlyMap<string, number>>();
 
-/** A search for each of many groups would take the square of their number. */
+/** Uses an index for long lists, because a linear search for each group would take quadratic time. */
 function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
   if (groups.length < 16) return groups.find((group) => group.name === name);
   let places = groupPlaces.get(groups);
@@ -513,7 +536,7 @@ function without(names: Iterable<string>, except: readonly string[] | undefined)
   return except === undefined ? names : [...names].filter((name) => !except.includes(name));
 }
 
-/** Whether the event has a group to choose a member of. */
+/** Checks whether the event has any group for which a member must be chosen. */
 export function isElecting(
   own: readonly RecipientGroup[],
   route: Route | undefined,
@@ -526,7 +549,7 @@ export function isElecting(
   return false;
 }
 
-/** Whether nothing travels with the event. */
+/** Checks whether the event has no headers, key or TTL to transmit. */
 function isBare(options: PublishOptions): boolean {
   return options === noOptions || (options.headers ?? options.key ?? options.ttlMs) === undefined;
 }
@@ -535,7 +558,7 @@ function isEligible({ usable, node }: RouteGroup['nodes'][number], { except }: N
   return usable && except?.has(node) !== true;
 }
 
-/** The members of a node that stops are chosen only if no other node has one. */
+/** Checks whether to skip the local members. Those of a stopping node are chosen only if no other node has a member. */
 function isPassedOver(here: RecipientGroup | undefined, candidates: readonly Candidate[]): boolean {
   return here !== undefined && candidates.length > 1 && here.members.every(({ isLeaving }) => isLeaving);
 }
