@@ -19,7 +19,20 @@ import type { ResolvedSubscribeOptions } from './subscribe-options.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import type { SubscriberHost } from './subscriber.js';
 
-/** One `respond` of this node. */
+/**
+ * One handler registered with `respond` on this node. `BusRequests` calls `answer` for each request, whether it comes
+ * from this node or another.
+ *
+ * There is no queue: a request either starts or is refused with `overloaded`, at `concurrencyMax` or when abandoned
+ * handlers hold too much memory. An accepted request gets an `AnswerRun`, which sends the handler's result, or the
+ * items of its async iterable as far as the requester has granted credit.
+ *
+ * Invariants:
+ * - The sink is never called synchronously from `answer`.
+ * - The sink gets exactly one `onEnd`, unless the requester cancels first.
+ * - A handler counts in `inFlight` until it settles, even if its requester has gone. It is then also charged to
+ *   `LateHandlers`.
+ */
 export class Responder {
   readonly options: ResolvedSubscribeOptions;
   readonly order: number;
@@ -30,13 +43,13 @@ export class Responder {
   dropped = 0;
   failed = 0;
   inFlight = 0;
-  /** See `leave`. */
+  /** True once `leave` has been called. */
   isLeaving = false;
   readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
   readonly #late: LateHandlers | undefined;
   readonly #logger: Logger;
-  /** The requests whose handler has returned an iterator. */
+  /** The running requests whose handler has returned an async iterable. */
   readonly #streams = new Set<AnswerRun>();
   readonly #contexts: NodeContexts | undefined;
   #idleWaiters: (() => void)[] = [];
@@ -61,17 +74,17 @@ export class Responder {
     return this.options.id ?? `responder-${this.order}`;
   }
 
-  /** Always 0: a responder without capacity refuses a request at once. */
+  /** Always 0, because a responder without capacity refuses a request instead of queueing it. */
   get queued(): number {
     return 0;
   }
 
-  /** The requests in flight that are answered by an iterator, which may never end. */
+  /** The running requests that respond with an async iterable, which may never end. */
   get streams(): ReadonlySet<OpenStream> {
     return this.#streams;
   }
 
-  /** Its node stops: the requests of its group go to members on other nodes, if there are any. */
+  /** Marks that the node is stopping, so that the group's requests go to members on other nodes, if there are any. */
   leave(): void {
     this.isLeaving = true;
   }
@@ -82,7 +95,7 @@ export class Responder {
     else this.#idleWaiters.push(run);
   }
 
-  /** Runs the handler for one request. The sink never gets an answer before this method returns. */
+  /** Runs the handler for one request. The sink never gets a response before this method returns. */
   answer(event: SharedEvent, sink: AnswerSink, timeoutMs: number): AnswerSource {
     const run = new AnswerRun(this.#host.clock, sink, this.#onStream);
     this.received += 1;
@@ -103,7 +116,7 @@ export class Responder {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
     if (this.#late?.isShort !== true) return undefined;
-    // A request names no login, so all share one capacity.
+    // A request names no login, so all requesters share one budget.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
     return isSmall ? undefined : this.#late.findRefusal(this.#toWork(event));
   }
@@ -171,10 +184,11 @@ export class Responder {
   }
 }
 
-/** Up to this many small requests pass while others have used up the capacity of their responder. */
+/**
+ * Up to this many small requests are admitted even while abandoned handlers have used up the responder's memory budget.
+ */
 const [smallCountMax, smallBytes] = [256, 4096];
 
-/** Dependencies of a responder. */
 export interface ResponderSetup {
   readonly host: Pick<SubscriberHost, 'clock' | 'tracing' | 'onProgress'>;
   readonly late?: LateHandlers | undefined;
@@ -185,7 +199,7 @@ export interface ResponderSetup {
   readonly filter: SubscriptionFilter;
 }
 
-/** What a handler gets besides the event. The AbortSignal is created on first use. */
+/** The context argument of a handler. The AbortSignal is created on first use. */
 class AnswerContext implements BusRespondContext {
   readonly cancel: CancelToken;
   #abort: AbortController | undefined;
@@ -204,22 +218,26 @@ class AnswerContext implements BusRespondContext {
   }
 }
 
-/** Sends one handler's answers, as many as the sink has asked for. */
+/** One execution of a handler. Sends its responses as far as the sink has granted credit. */
 class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   readonly cancelled = new CancelSource();
-  /** Called if the requester goes before the last answer. */
+  /** Called if the requester cancels before the last response. */
   onAbandoned: (() => void) | undefined;
+  /** True once the responder has finished with this request. */
   isHandled = false;
   itemCount = 0;
+  /** If set, the async context in which the handler's iterable is read. */
   handlerContext: AsyncContext | undefined;
   readonly #clock: Clock;
   readonly #sink: AnswerSink;
   readonly #onStream: (run: AnswerRun) => void;
   #credit = answerCredit;
+  /** Resumes the reader that is waiting for credit. */
   #wake: (() => void) | undefined;
   #reader: SourceReader | undefined;
-  /** Settles the promise of `pump` while a source is read. */
+  /** Settles the promise of `pump` while an iterable is being read. */
   #onRead: ((failure: Failure | undefined) => void) | undefined;
+  /** True once the sink has been ended or has cancelled. Nothing is sent afterwards. */
   #ended = false;
 
   constructor(clock: Clock, sink: AnswerSink, onStream: (run: AnswerRun) => void) {
@@ -256,7 +274,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
 
   /** Runs the handler and sends what it returns. Resolves when nothing is left to do, also after `cancel`. */
   async pump(start: () => unknown): Promise<void> {
-    // Returns to the requester first, so that an answer never comes inside its call.
+    // Yield first, so that the requester never gets a response inside its own call.
     await Promise.resolve();
     if (this.#ended) return;
     const result = await start();
@@ -322,8 +340,8 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
 }
 
 /**
- * A ClusterError of the handler reaches the requester with its code; any other error becomes `remote`. In both cases
- * the handler ran.
+ * Converts an error of the handler for the requester. A `ClusterError` keeps its code, and any other error becomes
+ * `remote`. Both are marked with `ran`.
  */
 function toRemote(error: unknown): ClusterError {
   if (!(error instanceof ClusterError)) {
@@ -333,7 +351,7 @@ function toRemote(error: unknown): ClusterError {
   const { code, cause, details, node, stack } = error;
   const where = node === undefined ? {} : { node };
   const told = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...where });
-  // Keeps the place where the error was thrown.
+  // Keep the stack of the original error.
   if (stack !== undefined) told.stack = stack;
   return told;
 }

@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { isThenable } from '../../base/thenable.js';
 
-/** The part of Standard Schema that is needed here. All libraries that implement it fit. */
+/** The subset of Standard Schema that the bus needs. Any library that implements the standard is compatible. */
 export interface StandardSchema {
   /** The interface of Standard Schema. The library of the schema provides it. */
   readonly '~standard': {
@@ -18,9 +18,9 @@ export type TypedSchema<In, Out> = StandardSchema & {
     /** For the compiler only. */
     readonly types?:
       | {
-          /** What the schema takes. */
+          /** The input type of the schema. */
           readonly input: In;
-          /** What the schema returns. */
+          /** The output type of the schema. */
           readonly output: Out;
         }
       | undefined;
@@ -63,7 +63,7 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
   };
 }
 
-/** Says whether a value has the field of Standard Schema. */
+/** Checks whether a value has the `~standard` property of Standard Schema. */
 export function hasStandard(schema: unknown): schema is StandardSchema {
   // Some libraries use functions as schemas.
   const mayHold = (typeof schema === 'object' && schema !== null) || typeof schema === 'function';

@@ -5,8 +5,8 @@ import type { RecipientGroup } from './delivery-plan.js';
 import type { Subscriber } from './subscriber.js';
 
 /**
- * Says when a source that can wait may publish on a topic: when all lossless subscriptions that may get the next event have
- * capacity, and, if the source wants that, when there are subscriptions at all.
+ * Backpressure for `publishFrom`. A source may publish on a topic when all lossless subscriptions that could get the
+ * next event have capacity. It can also wait until the topic has any subscriber.
  */
 export class SourceCapacity {
   readonly #delivery: LocalDelivery;
@@ -61,7 +61,7 @@ export class SourceCapacity {
     this.#outlet?.whenCapacity(once);
   }
 
-  /** A subscription of this node was added or changed. */
+  /** Wakes the callers of `whenSubscribed` after a local subscription was added or changed. */
   subscriptionsChanged(): void {
     if (this.#subscriberWaiters.length === 0) return;
     const waiters = this.#subscriberWaiters;
@@ -80,8 +80,8 @@ function callOnce(run: () => void): () => void {
 }
 
 /**
- * A strategy that is free to choose needs one member with capacity. With the others, every member needs capacity. A group whose
- * members are all out of reach has none.
+ * If the strategy may choose any member, one member with capacity is enough. Otherwise every member needs capacity. A
+ * group without a reachable member has none.
  */
 function groupHasCapacity(here: RecipientGroup | undefined, there: RouteGroup | undefined): boolean {
   const strategy = here?.strategy ?? there?.strategy ?? 'random';

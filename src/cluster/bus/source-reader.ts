@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.js';
 import { nextTurn } from '../../base/time/waiting.js';
 
-/** What a `SourceReader` does with the values of its source. */
+/** Receives the values that a `SourceReader` reads. */
 export interface SourceSink {
   /** A promise to wait for before the next read, or `undefined` when the next value may be read now. */
   whenReady(): Promise<void> | undefined;
-  /** Takes one value. An error ends the reading. */
+  /** Handles one value. If it throws, reading ends. */
   take(value: unknown): void;
   /** Called once, when the source has no more values or something failed. Not called after `close`. */
   onEnd(failure: Failure | undefined): void;
@@ -17,25 +17,26 @@ export interface Failure {
 }
 
 /**
- * Reads an async iterable that was handed over, one value at a time. From then on the source belongs to the reader: it hears
- * the errors of a stream even before the first read, and it closes the source whenever the reading ends.
+ * Reads an async iterable one value at a time, with backpressure. The reader owns the source: it listens for the errors
+ * of a Node.js stream even before the first read, and closes the source however reading ends.
  */
 export class SourceReader {
   readonly #clock: Clock;
   readonly #sink: SourceSink;
   readonly #source: AsyncIterable<unknown>;
   #iterator: AsyncIterator<unknown> | undefined;
-  /** After `close`: resolves when the source has closed. A generator first runs on to its next value. */
+  /** Set by `close`; resolves when the source has closed. A generator first runs on to its next value. */
   closing: Promise<unknown> | undefined;
   #isOver = false;
-  /** Values since the event loop last ran. */
+  /** Number of values read since the reader last yielded to the event loop. */
   #values = 0;
 
   constructor(clock: Clock, source: AsyncIterable<unknown>, sink: SourceSink) {
     this.#clock = clock;
     this.#source = source;
     this.#sink = sink;
-    // A stream reports that its file is missing before anybody reads, and an error without a listener ends the process.
+    // A stream can fail before it is read, for example on a missing file, and an unhandled `error` event ends the
+    // process.
     if (isStream(source)) source.on('error', (error) => this.#end({ error }));
   }
 
@@ -73,7 +74,10 @@ export class SourceReader {
     }
   }
 
-  /** A source that always has a value would otherwise keep timers, sockets and signals waiting for ever. */
+  /**
+   * Yields to the event loop. A source that always has a value ready would otherwise starve timers, sockets and
+   * signals.
+   */
   #endTurn(): Promise<void> {
     this.#values = 0;
     return nextTurn(this.#clock);
@@ -91,7 +95,7 @@ export class SourceReader {
   }
 }
 
-/** Closes a source that nobody will read any more, whether or not somebody began to. Its errors no longer matter. */
+/** Closes a source that will not be read any further, whether or not reading has started. Its errors are ignored. */
 export function closeSource(
   source: AsyncIterable<unknown>,
   iterator?: AsyncIterator<unknown>,
@@ -104,12 +108,12 @@ export function closeSource(
       return Promise.resolve((iterator ?? source[Symbol.asyncIterator]()).return?.()).catch(ignore);
     }
   } catch {
-    // A source that cannot be closed has nothing left to report to.
+    // Nobody is left to receive an error from closing.
   }
   return undefined;
 }
 
-/** Values that may be read before the event loop gets its turn. */
+/** Number of values that are read before yielding to the event loop. */
 const valuesPerTurn = 256;
 
 /** The part of a Node stream that closing needs. */
@@ -125,5 +129,5 @@ function isStream(source: object): source is Stream {
 }
 
 function ignore(): void {
-  // The reading is over.
+  // Reading is over, so the error no longer matters.
 }

@@ -22,7 +22,7 @@ import type { SubscriptionFilter } from './subscription-filter.js';
 import { hasTopic } from './answers.js';
 import { awaitedHandler, reportsFailures, type SinkOptions } from './bypass.js';
 
-/** An option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` gives it. */
+/** Internal option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` sets it. */
 export const builtIn: unique symbol = Symbol.for('scalebus.builtIn');
 
 type InternalOptions = SinkOptions & {
@@ -32,7 +32,7 @@ type InternalOptions = SinkOptions & {
 
 /** `SubscribeOptions` with all defaults applied. */
 export interface ResolvedSubscribeOptions {
-  /** `undefined`: the subscription is named by its number. */
+  /** If `undefined`, the subscription is named by its number. */
   readonly id: string | undefined;
   readonly local: boolean;
   readonly broker: boolean;
@@ -42,19 +42,19 @@ export interface ResolvedSubscribeOptions {
   readonly queueMax: number;
   readonly overflow: OverflowPolicy;
   readonly decode: ((value: unknown) => unknown) | undefined;
-  /** 0: nothing is measured. */
+  /** Sampling interval of the timing, in events. 0 disables it. */
   readonly measureEvery: number;
   readonly onGap: ((gap: Gap) => void) | undefined;
   readonly onDropped: ((count: number) => void) | undefined;
-  /** The program has neither chosen to drop events nor listens to drops, so only the log can tell of them. */
+  /** True if drops must be logged, because the application has neither chosen a dropping policy nor set `onDropped`. */
   readonly warnsOfDrops: boolean;
-  /** See `hasTopic`. */
+  /** Checks whether a responder currently serves a topic. See `hasTopic`. */
   readonly has?: (topic: string) => boolean;
-  /** See `awaitedHandler`. */
+  /** The handler for events whose result is awaited. See `awaitedHandler`. */
   readonly awaited?: EventHandler;
-  /** See `reportsFailures`. */
+  /** Set if the handler reports its own failures. See `reportsFailures`. */
   readonly reportsFailures?: true;
-  /** See `builtIn`. */
+  /** Set if the subscription belongs to scalebus itself. See `builtIn`. */
   readonly isBuiltIn?: true;
 }
 
@@ -62,7 +62,7 @@ export interface ResolvedSubscribeOptions {
 export interface ResolvedGroup {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
-  /** The program gave the old name of the strategy, and `explain` gives that back. */
+  /** True if the application used the deprecated name of the strategy, which `explain` then shows. */
   readonly hasOldName?: boolean;
 }
 
@@ -71,13 +71,13 @@ export function resolveSubscribeOptions(options: SubscribeOptions): ResolvedSubs
   return options === noSubscribeOptions ? defaults : resolve(options);
 }
 
-/** True when the subscription has its own lane from each peer: lossless ones do. */
+/** Checks whether the subscription has a dedicated lane from each peer, as lossless subscriptions do. */
 export function hasOwnLane(options: ResolvedSubscribeOptions): boolean {
   return options.overflow === 'block';
 }
 
 /**
- * True when events may arrive on the shared lane. Older nodes send the events of a group there, even for lossless
+ * Checks whether events may arrive on the shared lane. Older nodes send the events of a group there, even for lossless
  * members.
  */
 export function usesSharedLane(options: ResolvedSubscribeOptions): boolean {
@@ -85,8 +85,8 @@ export function usesSharedLane(options: ResolvedSubscribeOptions): boolean {
 }
 
 /**
- * Throws `invalid-options` when peers could not learn the filter of a subscription: it would get no events, or the
- * wrong ones.
+ * Throws `invalid-options` if the filter of a subscription cannot be announced to peers, so that it would get no events
+ * or the wrong ones.
  */
 export function assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
   if (!options.broker) return;
@@ -106,14 +106,17 @@ export function assertTravels(options: ResolvedSubscribeOptions, filter: Subscri
 }
 
 /**
- * Events in one item of a lossless lane: a quarter of what the subscription can hold, so that several items are on
- * their way.
+ * Maximum number of events in one frame of a lossless lane: a quarter of what the subscription can hold, so that
+ * several frames can be in flight.
  */
 export function laneBatchMax(options: ResolvedSubscribeOptions): number {
   return Math.max(1, Math.min(64, Math.floor((options.queueMax + options.concurrencyMax) / 4)));
 }
 
-/** Most lossless subscriptions of one node that get events from other nodes: each needs a lane from every peer. */
+/**
+ * Maximum number of lossless subscriptions per node that get events from other nodes. Each needs a lane from every
+ * peer.
+ */
 export const lanesOfNodeMax = 1024;
 
 /** The default options. All subscriptions without options share one resolved object. */
@@ -172,10 +175,10 @@ function resolveOverflow(overflow: OverflowPolicy = 'drop-oldest'): OverflowPoli
   return overflow;
 }
 
-/** Largest `queueMax`. */
+/** Upper bound of `queueMax`. */
 export const queueLimit = 10_000_000;
 
-/** Longest group name and subscription id. Both travel to every peer. */
+/** Maximum length of a group name or subscription id. Both are sent to every peer. */
 const nameLengthMax = 128;
 
 const optionNames: ReadonlySet<string> = new Set<keyof SubscribeOptions>([
@@ -196,7 +199,7 @@ const optionNames: ReadonlySet<string> = new Set<keyof SubscribeOptions>([
 
 const groupNames: ReadonlySet<string> = new Set(['name', 'strategy']);
 
-/** What may happen when a queue is full. */
+/** The valid values of `overflow`. */
 export const overflowPolicies: ReadonlySet<string> = new Set<OverflowPolicy>([
   'block',
   'drop-oldest',

@@ -8,52 +8,55 @@ import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
 
 /**
- * The state of a subscription that had to wait, lost or failed an event, or has its own lanes. Most subscriptions never
- * need it, so it is created on first use.
+ * The rarely needed state of a `Subscriber`: for asynchronous handlers, queued, dropped or failed events, and dedicated
+ * lanes. Most subscriptions never need it, so it is created on first use.
  */
 export class SubscriberState {
   dropped = 0;
   failed = 0;
   revision = 0;
-  /** See `Subscriber.leave`. */
+  /** True while the node is stopping. See `Subscriber.leave`. */
   isLeaving = false;
-  /** Extra places for events on own lanes, beyond the normal queue. */
+  /** Extra queue slots for events from dedicated lanes, beyond `queueMax`. */
   laneCapacity = 0;
-  /** The part of `laneCapacity` that is kept for lanes that have no credit yet. */
+  /** The part of `laneCapacity` that is set aside for lanes that have no credit yet. */
   laneCapacityKept = 0;
-  /** Places reserved for events on their way. */
+  /** Queue slots reserved for events in transit. */
   reserved = 0;
-  /** Only for a subscription that is measured. */
+  /** Set only with `measureEvery`. */
   meter: HandlerMeter | undefined;
   /** Called when a handler is done, so that lanes get new credit. */
   onProgress: (() => void) | undefined;
   /** Called once when the bus or the `error` policy ends the subscription; `error` says why. */
   onEnd: ((error: ClusterError | undefined) => void) | undefined;
   queue: BoundedQueue<Waiting> | undefined;
-  /** Handlers in progress. */
+  /** Number of handlers in progress. */
   running = 0;
-  /** That of the last event for which no publisher waits. Further ones of its topic need no closures. */
+  /**
+   * Cached callbacks of the last event that no publisher waits for. Further events on the same topic reuse them, to
+   * avoid allocating closures.
+   */
   ending: Ending | undefined;
-  /** What the last handler has returned, until any result settles. */
+  /** The promise that the last handler returned. Cleared when any handler's promise settles. */
   lastResult: unknown;
-  /** The events that wait for `lastResult` together. */
+  /** The further events whose handlers also returned `lastResult`. */
   sharing: Sharing | undefined;
-  /** Drops not yet reported to `onDropped`. */
+  /** Number of drops not yet reported to `onDropped`. */
   droppedUntold = 0;
-  /** When the log was last told of a full queue. */
+  /** When a full queue was last logged. */
   warnedAt: MonotonicMs | undefined;
   capacityWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
 }
 
-/** What is called when the promise of a handler has settled. */
+/** The callbacks for when the promise of a handler settles. */
 export interface Ending {
   readonly topic: string;
   readonly onHandled: () => void;
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Events whose handlers have returned the same promise, as those of a stream do for one write. */
+/** Events whose handlers have returned the same promise, as a stream's handler does for all events of one write. */
 export interface Sharing {
   readonly topics: string[];
   readonly barriers: (Barrier | undefined)[];
@@ -62,12 +65,17 @@ export interface Sharing {
 /** An event in the queue of a subscription. */
 export interface Waiting {
   readonly event: BusEvent;
-  /** Of the publisher. A waiting event is started by the end of another, whose context it must not get. */
+  /**
+   * The publisher's async context. A queued event is started when another one finishes, and must not inherit that
+   * event's context.
+   */
   readonly context: AsyncContext;
   readonly expiresAt: SharedEvent['expiresAt'];
+  /** The subscription's revision at arrival. If it has changed, the filter is checked again. */
   readonly revision: number;
-  /** When it arrived; only for a subscription that is measured. */
+  /** Arrival time. Set only with `measureEvery`. */
   readonly arrivedAt: MonotonicMs | undefined;
+  /** The event may start only when this barrier, of the previous priority, is open. */
   readonly before: Barrier | undefined;
   readonly done: Barrier | undefined;
 }

@@ -24,7 +24,7 @@ import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.j
 import { isThenable } from '../../base/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
-/** What a subscription needs from its bus. */
+/** The services of the bus that all its subscriptions share. */
 export interface SubscriberHost {
   readonly clock: Clock;
   tracing?: Tracing | undefined;
@@ -33,24 +33,36 @@ export interface SubscriberHost {
   /** Counts events that were dropped because a queue was full or the subscription ended. */
   readonly dropped?: Counter | undefined;
   readonly log?: Pick<Logger, 'warn'> | undefined;
-  /** Set while the node stops. It is called when a handler of the program has ended. */
+  /** Called when an application handler finishes. Set only while the node is stopping. */
   onProgress?: (() => void) | undefined;
-  /** The queue is full and the policy is `error`: the subscription must end. */
+  /** Called when the queue is full and the policy is `error`. The host must end the subscription. */
   onOverflow(subscriber: Subscriber, error: ClusterError): void;
 }
 
 /**
- * One subscription of this node. It runs the handler for at most `concurrencyMax` events at once; up to `queueMax` more
- * wait in order. A handler that returns at once never needs the queue.
+ * One subscription on this node: its handler, concurrency limit and queue. `LocalDelivery` passes events to `offer`,
+ * whether they come from this node or another.
+ *
+ * An event starts synchronously if fewer than `concurrencyMax` handlers are running, nothing is queued, and the
+ * previous priority has finished. Otherwise it waits in a queue of up to `queueMax` events, to which the `overflow`
+ * policy applies. A synchronous handler on its own never needs the queue. Because a node may have a million
+ * subscriptions, the queue and other rarely needed fields are in the lazily created `SubscriberState`.
+ *
+ * Invariants:
+ * - Handlers start in the order in which the events were offered.
+ * - Every received event is eventually counted as exactly one of `handled`, `failed` and `dropped`, and releases its
+ *   hold on `done` exactly once.
+ * - Errors of the handler go to the host, never to the caller of `offer`.
+ * - No handler starts after `stop`.
  */
 export class Subscriber implements SubscriptionStats {
-  /** Only `LocalDelivery.keepLocal` replaces them. */
+  /** Only `LocalDelivery.keepLocal` replaces the options. */
   options: ResolvedSubscribeOptions;
-  /** Grows by one with each subscription of this bus; the strategy `oldest` compares it. */
+  /** Creation order within this bus, which the strategy `oldest` compares. */
   readonly order: number;
   received = 0;
   handled = 0;
-  /** The handler gets shared events: nothing is decoded or captured. */
+  /** True if the handler gets the `SharedEvent` itself, because nothing is decoded or captured. */
   #takesShared: boolean;
   #filter: SubscriptionFilter;
   readonly #handler: EventHandler;
@@ -78,7 +90,7 @@ export class Subscriber implements SubscriptionStats {
     this.#takesShared = takesShared(this.options, filter);
   }
 
-  /** True when it gets every event that matches its patterns, from here and from shared lanes, without a group. */
+  /** True if the subscription has no group, and gets every matching event from this node and from shared lanes. */
   get isPlain(): boolean {
     const { local, broker, group } = this.options;
     if (!local || !broker || group !== undefined || hasOwnLane(this.options)) return false;
@@ -103,7 +115,7 @@ export class Subscriber implements SubscriptionStats {
     return this.#state?.meter?.read();
   }
 
-  /** Grows by one with each update. */
+  /** Increases by one with each update of the filter. */
   get revision(): number {
     return this.#state?.revision ?? 0;
   }
@@ -121,7 +133,7 @@ export class Subscriber implements SubscriptionStats {
     return this.#state?.queue?.size ?? 0;
   }
 
-  /** Events taken and not yet done; the strategy `least-pending` compares it. */
+  /** Number of events that are queued or running, which the strategy `least-pending` compares. */
   get inFlight(): number {
     return (this.#state?.running ?? 0) + this.queued;
   }
@@ -134,12 +146,12 @@ export class Subscriber implements SubscriptionStats {
     return this.#state?.isLeaving === true;
   }
 
-  /** Its node stops: the events of its group go to members on other nodes, if there are any. */
+  /** Marks that the node is stopping, so that the group's events go to members on other nodes, if there are any. */
   leave(): void {
     if (this.options.group !== undefined) this.state.isLeaving = true;
   }
 
-  /** Events it could take now without dropping one, besides the reserved places. */
+  /** Number of events that the subscription could accept now without dropping one, excluding reserved slots. */
   get capacity(): number {
     const { concurrencyMax, queueMax } = this.options;
     const state = this.#state;
@@ -147,14 +159,14 @@ export class Subscriber implements SubscriptionStats {
     return concurrencyMax - state.running + queueMax + state.laneCapacity - this.queued - state.reserved;
   }
 
-  /** True when this node's own programs may add one more event. Places kept for lanes do not count. */
+  /** True if a local publisher may add one more event. Slots set aside for lanes do not count. */
   get hasCapacity(): boolean {
     return this.capacity > (this.#state?.laneCapacityKept ?? 0);
   }
 
   /**
-   * Takes an event; false when the policy dropped it. The handler waits until `before` opens. `done` is held, and
-   * settled exactly once, whatever happens to the event.
+   * Accepts an event, or returns false if it is dropped or the subscription has stopped. The handler starts only after
+   * `before` opens. An accepted event holds `done` and settles it exactly once, whatever happens to the event.
    */
   offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
     if (this.#stopped) return false;
@@ -244,7 +256,8 @@ export class Subscriber implements SubscriptionStats {
     }
     const { state } = this;
     state.running += 1;
-    // `#await` wraps the promise of a subclass, so its first event would end after the others.
+    // Only a native promise can be shared: `#await` wraps that of a subclass, so its first event would finish after the
+    // others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharing = (state.sharing ??= this.#share(result));
       sharing.topics.push(event.topic);
@@ -252,7 +265,7 @@ export class Subscriber implements SubscriptionStats {
     } else this.#await(result, event.topic, done);
   }
 
-  /** An async function would make a promise more. */
+  /** Waits for a handler's promise. An async function would allocate one more promise per event. */
   #await(result: unknown, topic: string, barrier: Barrier | undefined): void {
     const { state } = this;
     state.lastResult = result;
@@ -286,7 +299,10 @@ export class Subscriber implements SubscriptionStats {
     };
   }
 
-  /** Further events with the same promise need no promise and no closures of their own. */
+  /**
+   * Waits for a promise on behalf of all further events that return it, so that they need no promises or closures of
+   * their own.
+   */
   #share(result: Promise<unknown>): Sharing {
     const sharing: Sharing = { topics: [], barriers: [] };
     void result.then(
@@ -304,7 +320,10 @@ export class Subscriber implements SubscriptionStats {
     return sharing;
   }
 
-  /** The first event of a promise ends before the others, so none joins them while they end. */
+  /**
+   * Stops sharing the last promise. Its first event finishes before the others, so no event can join them while they
+   * finish.
+   */
   #forget(): void {
     const { state } = this;
     state.lastResult = state.sharing = undefined;
@@ -328,7 +347,7 @@ export class Subscriber implements SubscriptionStats {
     this.#goOn();
   }
 
-  /** Starts waiting events and tells others about free places. */
+  /** Starts queued events, and notifies those who wait for capacity, idleness or progress. */
   #goOn(): void {
     const { state } = this;
     this.#pump();
@@ -378,7 +397,7 @@ export class Subscriber implements SubscriptionStats {
     this.#host.onOverflow(this, error);
   }
 
-  /** Starts waiting events in order. An event whose barrier is closed holds back those after it. */
+  /** Starts queued events in order. An event whose barrier is closed blocks those behind it. */
   #pump(): void {
     const state = this.#state;
     const queue = state?.queue;
@@ -433,7 +452,7 @@ export class Subscriber implements SubscriptionStats {
     if (onDropped === undefined) return;
     state.droppedUntold += 1;
     if (state.droppedUntold > 1) return;
-    // Called once a turn, so that many drops cause few calls.
+    // Report once per turn, so that many drops cause few calls.
     this.#host.clock.afterTurn(() => {
       const count = state.droppedUntold;
       state.droppedUntold = 0;
@@ -475,7 +494,6 @@ function takesShared({ decode }: ResolvedSubscribeOptions, { hasCaptures }: Subs
   return decode === undefined && !hasCaptures;
 }
 
-/** Dependencies of a subscription. */
 export interface SubscriberSetup {
   readonly options: ResolvedSubscribeOptions;
   readonly order: number;
@@ -489,5 +507,5 @@ const warnEveryMs = 60_000;
 const dropWarning =
   'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
 
-/** Most extra places for lanes: one batch each for a thousand peers. */
+/** Maximum number of extra queue slots for lanes: one batch each for a thousand peers. */
 const laneCapacityMax = 65_536;

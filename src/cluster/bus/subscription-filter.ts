@@ -17,11 +17,14 @@ export interface SubscriptionFilter {
   readonly hasCaptures: boolean;
   /** The patterns that match a topic. */
   matching(topic: string): readonly string[];
-  /** Whether the subscription gets a topic. The index asks this when `only` is set, and the queue after an update. */
+  /**
+   * Checks whether the subscription gets a topic. The index calls this when `only` is set, and the queue after an
+   * update.
+   */
   wants(topic: string): boolean;
 }
 
-/** Reads patterns as a caller gives them; throws `invalid-topic`. */
+/** Parses and validates the patterns that a caller passes. Throws `invalid-topic`. */
 export function createSubscriptionFilter(patterns: string | readonly string[], only?: OnlyValues): SubscriptionFilter {
   const texts = typeof patterns === 'string' ? [patterns] : patterns;
   // JavaScript callers may pass anything. A mistake must fail here, not later in every publish.
@@ -48,7 +51,10 @@ function checkOnly(only: OnlyValues): void {
 
 const onlyNames: ReadonlySet<string> = new Set(['capture', 'values']);
 
-/** One pattern without captures, the usual case. Only its text is kept, because a node may have a million of them. */
+/**
+ * The common case of one pattern without captures. Only its string is stored, because a node may have a million of
+ * them.
+ */
 class OnePattern implements SubscriptionFilter {
   readonly #text: string;
 
@@ -107,7 +113,10 @@ class Patterns implements SubscriptionFilter {
   }
 }
 
-/** A pattern with captures keeps its segments, so its text is not read again for each event. With `**` the definition would be slow. */
+/**
+ * A pattern with captures already has its segments, so its string is not parsed again for each event. `matchesSegments`
+ * would be slow for `**`.
+ */
 function matches(pattern: TopicPattern, topic: readonly string[]): boolean {
   const isSplit = pattern.captures.length > 0 && !pattern.segments.includes('**');
   return isSplit ? matchesSegments(pattern.segments, topic) : matchesPattern(pattern.text, topic);

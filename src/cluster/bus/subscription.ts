@@ -4,7 +4,10 @@ import { waitMaxMs } from '../../base/limits.js';
 import { checkNumber, checkOptionNames, checkWord } from '../../base/option-checks.js';
 import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.js';
 
-/** What all handles of one kind share, because there may be a million handles. */
+/**
+ * The bus operations behind a handle. All handles of one kind share this object, because there may be a million of
+ * them.
+ */
 export interface SubscriptionOwner<Part> {
   readonly clock: Clock;
   whenKnown(done: () => void): () => void;
@@ -17,7 +20,7 @@ export interface SubscriptionOwner<Part> {
 const readyNames: ReadonlySet<string> = new Set(['scope', 'timeoutMs']);
 const scopes: ReadonlySet<string> = new Set(['local', 'cluster']);
 
-/** The object that a user gets. It gives no access to the internals of the bus. */
+/** The handle that `subscribe` and `respond` return. It gives no access to the internals of the bus. */
 export class SubscriptionHandle<
   Part extends SubscriptionStats & { readonly id: string; readonly revision: number },
 > implements BusSubscription {

@@ -4,65 +4,95 @@ import type { Unlisten } from '../../base/listeners.js';
 import { perClock } from '../../base/time/per-clock.js';
 import { endTurnWith } from '../../base/time/slices.js';
 
-/** The deliveries of one tenant in a turn of the event loop. Each takes up to 20 µs, and one commit of the registry waits for several turns. */
+/**
+ * Maximum deliveries of one tenant per turn of the event loop. Each takes up to 20 µs, and turns must stay short
+ * because one registry commit waits for several.
+ */
 export const turnDeliveriesMax = 250;
 
-/** Code that runs for the first time takes ten times as long, so this time ends the time slice of a tenant too. */
+/**
+ * Time limit of a tenant's slice. The count alone is not enough, because code that runs for the first time takes ten
+ * times as long.
+ */
 export const tenantSliceMs = 10;
 
-/** Like `turnDeliveriesMax`, for the waiting messages of clients that connect again. They cannot wait for a later turn, so what is beyond this is dropped. */
+/**
+ * Like `turnDeliveriesMax`, for the pending messages of a connection that its reconnecting client takes over. These
+ * cannot wait for a later turn, so the excess is dropped.
+ */
 export const takeoverDeliveriesMax = 4000;
 
-/** The deliveries of one tenant that other nodes have not answered. They must cover a round trip. */
+/** Maximum deliveries of one tenant that other nodes have not acknowledged. It must be enough to cover a round trip. */
 export const remoteDeliveriesMax = 2000;
 
-/** A delivery that waits for its acknowledgement counts as this many, because it has promises and an id. */
+/** A delivery that waits for its acknowledgement counts as this many, because it needs promises and an id. */
 export const keptDeliveryWeight = 10;
 
 /** The work of a timer counts as this many deliveries. */
 const timedWeight = 5;
 
-/** A node that answers nothing, or a rule that gets no steps, holds the senders back for this long. Then they get another turn. */
+/**
+ * Maximum time for which an unresponsive node, or a rule that gets no steps, blocks the senders. They then get another
+ * turn.
+ */
 const waitMsMax = 1000;
 
-/** Why the senders of a tenant wait: its rules lack `steps`, its deliveries lack `answers`, or it uses up its time `slices`. */
+/**
+ * Why the senders of a tenant wait: its rules are waiting for `steps`, its deliveries are waiting for responses
+ * (`answers`), or it uses up its time `slices`.
+ */
 export type WaitCause = 'steps' | 'answers' | 'slices';
 
-/** What a tenant has used of the present turn. */
+/** A tenant's usage in the current turn. */
 interface TimeSlice {
   deliveries: number;
   readonly sinceMs: number;
 }
 
-/** Deliveries of a tenant that have no answer yet. */
+/** Outstanding work that can block a tenant's senders: unacknowledged deliveries, or calls of `holdSenders`. */
 interface Unanswered {
   count: number;
-  /** Set while they hold the senders back. Only the end of a turn clears it. */
+  /** Cancels the `waitMsMax` timer. Defined while the senders are blocked; only the end of a turn clears it. */
   cancelWait: CancelTimer | undefined;
-  /** They have held the senders back for `waitMsMax`. */
+  /** True once the senders have been blocked for `waitMsMax`. */
   isOverdue: boolean;
 }
 
 /**
- * Counts the deliveries of each tenant in the present turn of the event loop. A tenant chooses how many rules a message meets, and the bus cannot pause
- * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered, and while their rules lack steps.
- * See docs/decisions/0071-share-of-rules.md.
+ * Fair scheduling of tenants on one node. A tenant decides how many rules each message triggers, and the bus cannot
+ * pause in the middle of a delivery, so the tenant's senders are paused instead.
+ *
+ * Each tenant gets one time slice per turn of the event loop, limited by `turnDeliveriesMax` and `tenantSliceMs`. Two
+ * kinds of callers wait for it:
+ * - *Senders* (`admit`, `wait`) bring new messages. They also wait, for at most `waitMsMax` at a time, while
+ *   `remoteDeliveriesMax` deliveries are unacknowledged or `holdSenders` is in effect.
+ * - *Work* (`run`) has been accepted already. It waits only for a slice, never for other nodes.
+ *
+ * At the end of a turn, `#renew` resets the slices and resumes both kinds, each in FIFO order. It is scheduled only
+ * while `#slices` is not empty, so `count(tenant, 0)` is used to request it. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
   readonly #clock: Clock;
-  /** The end of a turn forgets overdue ones, and their late answers change nothing. */
+  /**
+   * Unacknowledged deliveries, by tenant. The end of a turn removes overdue entries, so their late responses change
+   * nothing.
+   */
   readonly #remote = new Map<string, Unanswered>();
-  /** Counts the calls of `holdSenders`. None is forgotten. */
+  /** Active calls of `holdSenders`, by tenant. Unlike in `#remote`, overdue entries stay. */
   readonly #holds = new Map<string, Unanswered>();
   readonly #slices = new Map<string, TimeSlice>();
-  /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
+  /**
+   * Paused senders, by tenant, oldest first. Senders wait only while `isUsedUp` is true, so a new one cannot overtake
+   * them.
+   */
   readonly #waiting = new Map<string, Set<() => void>>();
-  /** Since when each of these sets has had senders. */
+  /** The time since which each set in `#waiting` has had senders. */
   readonly #waitingSinceMs = new WeakMap<object, number>();
-  /** Work that the node has accepted already. No queue is empty. */
+  /** Accepted work that waits for a slice, by tenant. No queue in this map is empty. */
   readonly #works = new Map<string, BoundedQueue<() => void>>();
-  /** Works and senders are first in turns, so that neither starves the other. */
+  /** Alternates each turn, so that neither queued work nor senders starve the other. */
   #areWorksFirst = false;
+  /** True if the last `#renew` postponed the new slices after a long turn. That never happens twice in a row. */
   #hasSkipped = false;
 
   constructor(clock: Clock) {
@@ -76,40 +106,49 @@ export class TenantTurns {
     else slice.deliveries += deliveries;
   }
 
-  /** The deliveries of a tenant in this turn. */
+  /** Returns the number of deliveries of a tenant in this turn. */
   countOf(tenant: string): number {
     return this.#slices.get(tenant)?.deliveries ?? 0;
   }
 
-  /** Counts deliveries that another node or a sink has to answer. Returns what MUST be called once, when it has answered or never will. */
+  /**
+   * Counts deliveries that another node or a sink must acknowledge. The returned function MUST be called once, when it
+   * has done so or never will.
+   */
   countRemote(tenant: string, deliveries: number): () => void {
     const remote = this.#add(this.#remote, tenant, deliveries);
     if (remote.count >= remoteDeliveriesMax) this.#holdBack(tenant, remote);
     return () => this.#remove(remote, tenant, deliveries);
   }
 
-  /** Lets the senders wait, from the end of this turn until the result is called. It MUST be called once. */
+  /**
+   * Pauses the tenant's senders from the end of this turn until the returned function is called. It MUST be called
+   * once.
+   */
   holdSenders(tenant: string): () => void {
     const holds = this.#add(this.#holds, tenant, 1);
     this.count(tenant, 0);
     return () => this.#remove(holds, tenant, 1);
   }
 
-  /** This turn has no capacity left. */
+  /** Checks whether the tenant has used up its slice of this turn. */
   isFull(tenant: string): boolean {
     const slice = this.#slices.get(tenant);
     if (slice === undefined) return false;
     return slice.deliveries >= turnDeliveriesMax || this.#clock.now() - slice.sinceMs >= tenantSliceMs;
   }
 
-  /** The senders must wait. */
+  /** Checks whether the tenant's senders must wait, for any reason. */
   isUsedUp(tenant: string): boolean {
     return (
       this.isFull(tenant) || (this.#remote.get(tenant)?.cancelWait ?? this.#holds.get(tenant)?.cancelWait) !== undefined
     );
   }
 
-  /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */
+  /**
+   * Calls `proceed` in a later turn that has capacity, after the senders that have waited longer. Call it only while
+   * `isUsedUp` is true.
+   */
   wait(tenant: string, proceed: () => void): Unlisten {
     const senders = this.#waiting.get(tenant) ?? new Set();
     if (!this.#waiting.has(tenant)) this.#waitingSinceMs.set(senders, this.#clock.now());
@@ -117,7 +156,7 @@ export class TenantTurns {
     return () => void senders.delete(proceed);
   }
 
-  /** The tenants that have had waiting senders in each turn of this time. */
+  /** Returns the tenants that have had waiting senders continuously for at least `forMs`, with the cause. */
   findHeldBack(forMs: number): readonly { readonly tenant: string; readonly cause: WaitCause }[] {
     return [...this.#waiting].flatMap(([tenant, senders]) => {
       if (senders.size === 0 || this.#clock.now() - (this.#waitingSinceMs.get(senders) ?? Infinity) < forMs) return [];
@@ -126,11 +165,14 @@ export class TenantTurns {
     });
   }
 
-  /** Runs the work of a sender now, or when it has waited. The deliveries that it makes at once count before the next sender goes on. */
+  /**
+   * Runs the work of a sender now, or after waiting for capacity. The deliveries that it makes synchronously are
+   * counted before the next sender resumes.
+   */
   admit<Result>(tenant: string | undefined, work: () => Result | Promise<Result>): Result | Promise<Result> {
     if (tenant === undefined || !this.isUsedUp(tenant)) return work();
     const attempt = async (): Promise<Result> => {
-      // Work without receivers counts too, or all that has waited would run in one turn.
+      // Count work without receivers too, or everything that has waited would run in one turn.
       this.count(tenant, 1);
       return work();
     };
@@ -138,8 +180,9 @@ export class TenantTurns {
   }
 
   /**
-   * Runs work now or in a later turn that has capacity, in the order of these calls. It MUST count itself and MUST NOT throw, and its callers limit how much
-   * waits. It does not wait for other nodes, or two nodes could wait for each other.
+   * Runs work now or in a later turn that has capacity, in call order. The work MUST call `count` itself and MUST NOT
+   * throw, and callers must limit how much they queue. It never waits for other nodes, because two nodes could then
+   * deadlock.
    */
   run(tenant: string, work: () => void): void {
     let works = this.#works.get(tenant);
@@ -149,8 +192,9 @@ export class TenantTurns {
   }
 
   /**
-   * Makes the work of a timer wait like that of `run`, because a tenant can have hundreds that are due together. Calls while it waits add nothing. Timers
-   * have time slices of their own, so that they neither wait behind a backlog nor starve it.
+   * Wraps a timer callback so that it is scheduled through `run`, because a tenant can have hundreds of timers that are
+   * due together. Calls while it is queued are coalesced. Timers have their own time slices, so that they neither wait
+   * behind a backlog nor starve it.
    */
   toTimedWork(tenant: string, work: () => void): () => void {
     const name = `timers of ${tenant}`;
@@ -167,7 +211,7 @@ export class TenantTurns {
     };
   }
 
-  /** Like `run`, for work that follows a promise. It is counted as this number of deliveries. */
+  /** Like `run`, for code that awaits the returned promise. Counts as the given number of deliveries. */
   awaitTurn(tenant: string, deliveries: number): Promise<void> {
     return new Promise((resolve) => {
       this.run(tenant, () => {
@@ -198,7 +242,7 @@ export class TenantTurns {
 
   readonly #renew = (): void => {
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
-    // This turn is long enough without a second time slice.
+    // If this turn is already long, postpone the new time slices to the next one.
     this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
     if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renew);
     this.#slices.clear();
@@ -236,7 +280,7 @@ export class TenantTurns {
   }
 }
 
-/** Lets the senders go on if the deliveries are few enough, or overdue. Returns true if they were overdue. */
+/** Unblocks the senders if the count is below `max`, or the wait is overdue. Returns true if it was overdue. */
 function endWait(own: Unanswered, max: number): boolean {
   const { isOverdue } = own;
   if (own.count >= max && !isOverdue) return false;
@@ -246,5 +290,5 @@ function endWait(own: Unanswered, max: number): boolean {
   return isOverdue;
 }
 
-/** Those of the node that has this clock. */
+/** Returns the scheduler of a node. The clock identifies the node. */
 export const tenantTurnsOf: (clock: Clock) => TenantTurns = perClock((clock) => new TenantTurns(clock));

@@ -8,21 +8,27 @@ import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 import type { ClusterOutlet } from './cluster-outlet.js';
 
-/** Events leave a peer at the end of its turn, so they can follow its answer by this time. */
+/** Time by which a peer's last events can trail its response, because it sends events at the end of its turn. */
 const stragglersMs = 10;
 
-/** Ends the intake of the program's subscriptions and responders. Built-in ones go on. */
+/**
+ * Stops the intake of the application's subscriptions and responders while the node drains, and tracks their running
+ * handlers. Built-in ones continue.
+ */
 export class BusDrain {
   readonly #core: BusCore;
   readonly #outlet: ClusterOutlet;
   readonly #clock: Clock;
-  /** What `withdraw` has withdrawn. */
+  /** The subscriptions and responders that `withdraw` has withdrawn. */
   #subscribers: readonly Subscriber[] = [];
   #responders: readonly Responder[] = [];
-  /** For each busy part: the number of events that it has ended when it has caught up with the withdrawal. */
+  /**
+   * For each subscription or responder that was busy at the withdrawal, the count of finished events at which its
+   * backlog from then is done.
+   */
   #goals: readonly { readonly part: Subscriber | Responder; readonly count: number }[] = [];
 
-  /** `onProgress` is called when a handler of the program has ended. */
+  /** `onProgress` is called whenever an application handler finishes. */
   constructor(core: BusCore, outlet: ClusterOutlet, clock: Clock, onProgress: () => void) {
     this.#core = core;
     this.#outlet = outlet;
@@ -30,7 +36,10 @@ export class BusDrain {
     core.listenProgress(onProgress);
   }
 
-  /** Other nodes send nothing more, and groups prefer their members on other nodes. What is on its way is still taken. */
+  /**
+   * Makes other nodes stop sending, and makes groups prefer their members on other nodes. Events in transit are still
+   * accepted.
+   */
   async withdraw(timeoutMs: number): Promise<void> {
     this.#subscribers = this.#core.subscribers().filter((part) => isOfProgram(part) && isWithdrawn(part));
     this.#responders = this.#core.requests.responders().filter(isOfProgram);
@@ -39,12 +48,16 @@ export class BusDrain {
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
     for (const part of parts) part.leave();
     const isAlone = parts.length === 0 || this.#outlet.peers().length === 0;
-    // A peer that has not heard of the withdrawal still counts on the subscriptions, so they stay open until the bus stops.
+    // A peer that has not learned of the withdrawal still relies on the subscriptions, so they then stay open until the
+    // bus stops.
     if (isAlone || (await this.#awaitPeers(timeoutMs))) this.#closeToPeers();
     this.#goals = this.#listBusy().map((part) => ({ part, count: countEnded(part) + countRunning(part) }));
   }
 
-  /** Waits until the peers know of the withdrawal, and for their last events. False if a peer may still send more. */
+  /**
+   * Waits until the peers know of the withdrawal, and for their last events. Returns false if a peer may still send
+   * more.
+   */
   async #awaitPeers(timeoutMs: number): Promise<boolean> {
     const deadline = after(this.#clock.now(), timeoutMs);
     const isKnown = await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
@@ -53,7 +66,10 @@ export class BusDrain {
     return isKnown;
   }
 
-  /** Peers go on sending the topics that a built-in subscription wants too. */
+  /**
+   * Restricts the subscriptions to local events, because peers keep sending the topics that a built-in subscription
+   * also matches.
+   */
   #closeToPeers(): void {
     for (const part of this.#subscribers) {
       const { group } = part.options;
@@ -61,17 +77,20 @@ export class BusDrain {
     }
   }
 
-  /** True if a busy part has not ended as many events as it had at the withdrawal. */
+  /** True while a subscription or responder is still working on the events that it had at the withdrawal. */
   get hasEarly(): boolean {
     return this.#goals.some(({ part, count }) => countEnded(part) < count && countRunning(part) > 0);
   }
 
-  /** True if any handler of the program runs. */
+  /** True if any application handler is running. */
   get isBusy(): boolean {
     return this.#listBusy().length > 0;
   }
 
-  /** The iterators that responders of the program read. Like a streaming call they may never end, so they count as no handler. */
+  /**
+   * Lists the async iterables that the application's responders are sending. Like streaming calls they may never end,
+   * so they do not count as running handlers.
+   */
   listStreams(): readonly OpenStream[] {
     return this.#listOwn().flatMap((part) => (part instanceof Responder ? Array.from(part.streams) : []));
   }
@@ -87,7 +106,10 @@ export class BusDrain {
   }
 }
 
-/** The answer of a peer overtakes its events that wait in a lane. Waits for them, and delivers at once what is left at the deadline. */
+/**
+ * Waits until the incoming lanes have delivered the events that they are holding, which a peer's response can overtake.
+ * At the deadline, delivers the rest immediately.
+ */
 export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
   const listHolding = (): readonly InLane[] =>
     outlet.peers().flatMap(({ inLanes }) => [...inLanes.values()].filter(({ isHolding }) => isHolding));
@@ -99,7 +121,10 @@ function isOfProgram({ options }: Subscriber | Responder): boolean {
   return options.isBuiltIn !== true;
 }
 
-/** An Observable, which alone has `onEnd`, has no handler to wait for, and a running handler may wait for its next event. */
+/**
+ * Ungrouped Observables (only Observables have `onEnd`) are not withdrawn. They have no handler to wait for, and a
+ * running handler may be waiting for their next event.
+ */
 function isWithdrawn({ options, onEnd }: Subscriber): boolean {
   return onEnd === undefined || options.group !== undefined;
 }

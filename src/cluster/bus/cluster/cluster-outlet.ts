@@ -37,7 +37,6 @@ import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 import type { SubscriptionFilter } from '../subscription-filter.js';
 
-/** Dependencies of `ClusterOutlet`. */
 export interface ClusterOutletDeps {
   readonly clock: Clock;
   readonly self: NodeId;
@@ -52,9 +51,18 @@ export interface ClusterOutletDeps {
 }
 
 /**
- * Connects the bus to other nodes. It publishes this node's interest in the interest table and reads the interest of
- * peers from it. Events travel on one shared lane to each peer, and on another lane for each lossless subscription
- * there.
+ * Connects a `BusCore` to the other nodes.
+ *
+ * Outbound, `InterestWriter` announces this node's subscriptions in the shared `interest` table, and `PeerDirectory`
+ * turns the rows of peers into routes. An event is encoded once and offered to the lanes of its route: one shared lane
+ * per peer, and one more for each lossless subscription there. Inbound, lanes go to `LaneAcceptor`, and requests go
+ * through the access hook to `BusRequests`.
+ *
+ * The outlet accepts streams from other nodes only between `start` and `stop`. Subscriptions can be added before
+ * `start`.
+ *
+ * Sending never waits. A copy is refused, and counts as dropped, if its lane is full, the peer has never had a link, or
+ * the value cannot be encoded. An accepted copy that is later found to be lost is reported through `onUndelivered`.
  */
 export class ClusterOutlet implements Outlet {
   readonly #deps: ClusterOutletDeps;
@@ -66,9 +74,11 @@ export class ClusterOutlet implements Outlet {
   readonly #events: EventEncoder;
   readonly #meter: BusMetrics;
   readonly #faults: FaultLog;
+  /** One-time callbacks of `whenCapacity`. */
   readonly #capacityWaiters = new Set<() => void>();
   #unlisten: Unlisten[] = [];
   #isRunning = false;
+  /** True after `stop`. Unlike `!#isRunning`, it is false before `start`. */
   #isStopped = false;
 
   constructor(core: BusCore, deps: ClusterOutletDeps, options: ResolvedClusterBusOptions) {
@@ -131,12 +141,12 @@ export class ClusterOutlet implements Outlet {
     this.#notifyCapacity();
   }
 
-  /** See `InterestWriter.leaveGroups`. */
+  /** Withdraws this node's group memberships. See `InterestWriter.leaveGroups`. */
   leaveGroups(): void {
     this.#interest.leaveGroups();
   }
 
-  /** See `InterestWriter.withdrawPart`. */
+  /** Withdraws one subscription or responder. See `InterestWriter.withdrawPart`. */
   withdrawPart(part: InterestOwner, kind: InterestKind): void {
     this.#interest.withdrawPart(part, kind);
   }
@@ -146,7 +156,7 @@ export class ClusterOutlet implements Outlet {
     this.#interest.withdraw();
   }
 
-  /** True when every accepted event is acknowledged. */
+  /** True when every event accepted for a linked peer is acknowledged. */
   get isSettled(): boolean {
     return this.peers().every((peer) => peer.link === undefined || peer.outLanes().every((lane) => lane.isSettled));
   }
@@ -212,7 +222,10 @@ export class ClusterOutlet implements Outlet {
     return nodes;
   }
 
-  /** `event` is `undefined` if it cannot be sent: then every copy counts as refused. */
+  /**
+   * Offers an event to each of its lanes. `event` is `undefined` if it could not be encoded, and every copy then counts
+   * as refused.
+   */
   #sendWide(
     { peers, lanes }: Pick<PeerRoute, 'peers' | 'lanes'>,
     event: OutEvent | undefined,
@@ -315,7 +328,7 @@ export class ClusterOutlet implements Outlet {
     else this.#capacityWaiters.add(run);
   }
 
-  /** Only this class makes routes, so the cast back to its own type is safe. */
+  /** Narrows a route to its concrete type. Only this class creates routes, so the fallback is never used. */
   #asRoute(route: Route): PeerRoute {
     return isPeerRoute(route) ? route : this.#peers.routes.find('/');
   }
@@ -326,7 +339,7 @@ export class ClusterOutlet implements Outlet {
   }
 
   #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
-    // Without an earlier link to the peer there is no connection to resume.
+    // A peer that has never had a link has no connection to resume, so nothing is queued for it.
     if (!peer.wasLinked || lane === undefined || event === undefined) return false;
     const own = formFor(peer, event);
     return lane.accept(won === undefined ? own : { ...own, won });
@@ -357,8 +370,8 @@ export class ClusterOutlet implements Outlet {
   };
 
   /**
-   * A value that cannot be sent is no error of `publish`: subscriptions of this node get the event all the same, so the publisher
-   * does not depend on who else is listening.
+   * An unsendable value does not make `publish` throw. Local subscriptions still get the event, so the publisher's
+   * result does not depend on who else is listening.
    */
   #onUnsendable(topic: string, thrown: unknown): void {
     this.#meter.unsendable.add();
@@ -366,7 +379,10 @@ export class ClusterOutlet implements Outlet {
     this.#core.reportFault({ kind: 'unsendable', subscription: undefined, topic, error });
   }
 
-  /** Nodes that create a group at the same time cannot refuse each other's strategy, so this is noticed only now. */
+  /**
+   * Warns about conflicting strategies. Nodes that create a group concurrently cannot refuse each other's strategy, so
+   * the conflict shows only when their rows arrive.
+   */
   #checkStrategies(peer: Peer, groups: readonly GroupInterest[]): void {
     for (const { name, strategy } of groups) {
       const here = this.#core.findGroupStrategy(name);
@@ -407,7 +423,7 @@ export class ClusterOutlet implements Outlet {
     peer?.link?.close('protocol');
   }
 
-  /** The link stays, because a new one would bring the same row. */
+  /** Keeps the link open, because a new link would deliver the same row. */
   #onMalformedRow({ id: { name: node } }: Peer, row: string): void {
     this.#meter.malformed.add();
     const text =
@@ -423,7 +439,7 @@ export class ClusterOutlet implements Outlet {
   }
 }
 
-/** What an event on a plain route may have besides topic and value. */
+/** The optional parts of an event on a plain route. */
 export type PlainExtras = Pick<Outgoing, 'headers' | 'confirm'>;
 
 function toOutgoing(topic: string, value: unknown, { headers, confirm }: PlainExtras): Outgoing {
@@ -448,7 +464,7 @@ function isPeerRoute(route: Route): route is PeerRoute {
   return 'peers' in route;
 }
 
-/** The peers that subscribed to a topic, and the rows that say so. */
+/** Lists the peers that subscribed to a topic, each with its matching interest rows. */
 function explainWants(all: Iterable<PeerInterest>): readonly ExplainedNode[] {
   const wants = new Map<Peer, string[]>();
   for (const want of all) {
@@ -497,7 +513,7 @@ function sum<T>(items: readonly T[], read: (item: T) => number): number {
   return items.reduce((total, item) => total + read(item), 0);
 }
 
-/** The form of the event that the peer's build can read. */
+/** Returns the encoding of the event that the peer's release can read. */
 function formFor(peer: Peer, event: OutEvent): OutEvent {
   return peer.isBasic ? (event.basic ?? event) : event;
 }
@@ -525,7 +541,6 @@ class SendTally {
   }
 }
 
-/** Describes one copy of an event. */
 function copyOf(peer: Peer, won: readonly string[] | undefined): EventCopy {
   return { node: peer.id.name, won: won ?? noNames };
 }

@@ -19,7 +19,6 @@ import { Barrier } from '../barrier.js';
 import { Forwarding } from './forwarding.js';
 import { LinkGauges } from './link-gauges.js';
 
-/** Dependencies of a clustered bus. */
 export interface ClusterBusDeps extends BusCoreDeps {
   readonly links: Links;
   readonly tables: Tables;
@@ -31,15 +30,18 @@ export interface ClusterBusDeps extends BusCoreDeps {
 }
 
 /**
- * A bus that reaches other nodes. To shut it down gracefully, call `drain`, `leaveGroups`, `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
- * left out; `stop` alone loses events like a crash.
+ * A bus that reaches other nodes. To shut it down gracefully, call `drain`, `leaveGroups`, `withdraw`, `finish`,
+ * `sayFinal` and `stop`, in this order. Any step MAY be skipped; `stop` alone loses events like a crash.
  */
 export interface ClusterBus
   extends
     EventBus,
     Startable,
     Pick<BusCore, 'bypass' | 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
-  /** For the program's subscriptions and responders. `onProgress` is called when one of their handlers has ended. */
+  /**
+   * Creates the drain for the application's subscriptions and responders. `onProgress` is called whenever one of their
+   * handlers finishes.
+   */
   drain(onProgress: () => void): BusDrain;
   /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
   leaveGroups(timeoutMs: number): Promise<void>;
@@ -51,13 +53,14 @@ export interface ClusterBus
   /** Resolves when no handler runs, no event waits, and everything sent is acknowledged, or after `drainMs`. */
   finish(drainMs: number): Promise<void>;
   /**
-   * Sends waiting events and the final number of each lane, so that peers know that nothing is missing. Resolves when
-   * the peers have answered, or after `timeoutMs`. Nothing can be published to other nodes afterwards.
+   * Sends the queued events and the final sequence number of each lane, so that peers know that nothing is missing.
+   * Resolves when the peers have acknowledged, or after `timeoutMs`. Nothing can be published to other nodes
+   * afterwards.
    */
   sayFinal(timeoutMs: number): Promise<void>;
 }
 
-/** Makes the bus of a cluster node. Local subscriptions work before `start`. */
+/** Creates the bus of a cluster node. Local subscriptions work before `start`. */
 export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions & ClusterBusOptions = {}): ClusterBus {
   let outlet: ClusterOutlet | undefined;
   const origin = { node: deps.self.name, exposeStacks: deps.exposeStacks ?? false };
@@ -97,7 +100,7 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
       const deadline = after(clock.now(), timeoutMs);
       outlet.leaveGroups();
       await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
-      // Events leave a peer at the end of its turn, so they can follow its answer.
+      // A peer sends events at the end of its turn, so they can arrive after its response.
       await sleep(clock, settleCheckMs);
       await deliverArrived(outlet, clock, deadline);
       while (members.some(({ queued }) => queued > 0) && clock.now() < deadline) await sleep(clock, settleCheckMs);
