@@ -15,7 +15,8 @@ import type { Recipients, DeliveryPlan } from '../delivery-plan.js';
 import type { Subscriber } from '../subscriber.js';
 
 /**
- * Delivers events from other nodes to subscriptions of this node. Decodes an event once, and only if somebody gets it.
+ * Delivers events from other nodes to the subscriptions of this node. Decodes an event once, and only if it has a
+ * recipient.
  */
 export class Deliverer {
   readonly #core: BusCore;
@@ -29,8 +30,8 @@ export class Deliverer {
   }
 
   /**
-   * Delivers one event. `lossless` is the subscription whose lane it came on. Returns the `handledCode`, or a barrier
-   * that opens when the handlers are done.
+   * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns the
+   * `handledCode`, or a barrier that opens when the handlers are done.
    */
   deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ArrivedEvent): Barrier | number {
     this.#meter.received.add();
@@ -50,7 +51,10 @@ export class Deliverer {
     return this.#answerPartial(done);
   }
 
-  /** Decodes a long value with pauses, for `deliver`. Returns `undefined` if nobody gets it. */
+  /**
+   * Decodes a large value in slices, ahead of `deliver`. Returns `undefined` if it has no recipient, or the codec
+   * cannot decode in slices.
+   */
   *decodeAhead(peer: Peer, lossless: Subscriber | undefined, arrived: ArrivedEvent): Sliced<DecodedValue | undefined> {
     const isWanted =
       lossless === undefined
@@ -76,8 +80,8 @@ export class Deliverer {
   }
 
   /**
-   * One group has no member here, but other subscriptions got the event: it was not handled completely, and it must not
-   * be sent again.
+   * Creates the result for an event that some subscriptions got, although one of its groups has no member here. It was
+   * not fully handled, but must not be sent again.
    */
   #answerPartial(done: Barrier | undefined): Barrier | number {
     this.#meter.unwanted.add();
@@ -102,7 +106,7 @@ export class Deliverer {
     try {
       return delivery.findOverlap(parsePattern(topic));
     } catch {
-      // A pattern with the syntax of a later build matches nothing here.
+      // A pattern with the syntax of a later release matches nothing here.
       return undefined;
     }
   }
@@ -160,7 +164,10 @@ const noRecipients: Recipients = {
   receipt: { local: 0, nodes: 0, groups: 0, dropped: 0 },
 };
 
-/** Peers route by hashes and by patterns that may be outdated, so the subscription itself checks the topic. */
+/**
+ * Returns the subscription if it accepts the event. The topic is checked again here, because peers route by hashes and
+ * by patterns that may be outdated.
+ */
 function wantsIt(subscriber: Subscriber, { topic, head }: ArrivedEvent): readonly Subscriber[] {
   // A stopped member must refuse, so that the sender chooses another one.
   if (subscriber.stopped) return nobody;

@@ -11,7 +11,6 @@ import type { Peer } from './peer.js';
 import type { PeerRoute } from './routes.js';
 import { SharedConfirmation } from './shared-confirmation.js';
 
-/** Dependencies of `Forwarding`. */
 export interface ForwardingDeps {
   readonly clock: Clock;
   readonly self: string;
@@ -21,11 +20,14 @@ export interface ForwardingDeps {
   readonly isHooked: boolean;
 }
 
-/** The bus as a broker uses it: very many patterns, and a confirmation for most events. */
+/** The fast paths for the MQTT broker, which has very many patterns and needs a confirmation for most events. */
 export class Forwarding implements BusForwarding {
   readonly audience: BusAudience;
   readonly #deps: ForwardingDeps;
-  /** By the nodes that must confirm, so that a node that hangs delays only its own events. */
+  /**
+   * The confirmations of this turn, keyed by the set of nodes that must confirm, so that a stalled node delays only its
+   * own events.
+   */
   readonly #confirmations = new Map<Peer | string, SharedConfirmation>();
 
   constructor(deps: ForwardingDeps) {

@@ -25,44 +25,56 @@ export interface InterestOwner {
 }
 
 /**
- * Writes this node's rows of the interest table, at the end of each turn. It needs few rows: one for each pattern,
- * however many subscriptions use it; one set of hashes for the values of `only`; and above `exactRowsMax` topics
- * without wildcards, 1024 buckets of hashes.
+ * Announces this node's subscriptions and responders as rows of the replicated interest table, from which peers route
+ * events and requests. `ClusterOutlet` calls it for each change.
+ *
+ * A subscription makes *claims* on rows, and claims are reference-counted. A change only marks rows as dirty; they are
+ * written at the end of the turn. The table stays small:
+ * - A pattern has one row, however many subscriptions use it.
+ * - The values of `only` are announced as buckets of hashes.
+ * - Above `exactRowsMax` topics without wildcards, these too become 1024 buckets of hashes.
+ * - A lossless subscription has a row for its lane.
+ *
+ * Invariant: removing a subscription releases exactly the claims that it added. The switch to hashes, `leaveGroups` and
+ * `withdraw` are all permanent. See docs/internals/bus.md for the row formats.
  */
 export class InterestWriter {
   readonly #table: SharedTable;
   readonly #clock: Clock;
   readonly #exactRowsMax: number;
-  /** The value of most rows; all of them share it. */
+  /** The encoded value of a row with only plain subscriptions. Most rows have it, and share this array. */
   readonly #onePlain = writePatternInterest({ plain: 1, groups: [] });
   /**
-   * Claims with sets of values, as they were when read, because their owner may change a set. Other claims can be
-   * derived from the filter.
+   * The current claims of subscriptions for which they cannot be derived from the filter: those with `only`, whose set
+   * the caller may mutate, and narrowed or withdrawn ones.
    */
   readonly #held = new Map<InterestOwner, readonly Claim[]>();
-  /** For each row of a pattern: number of subscriptions outside groups. */
+  /** Number of subscriptions outside groups, by pattern row. */
   readonly #plain = new Map<string, number>();
-  /** How many of them have only some topics of the pattern. */
+  /** Number of responders outside groups that serve only some topics of the pattern, by pattern row. */
   readonly #unsure = new Map<string, number>();
-  /** The ids of those among them that an event can pass, once for each claim. */
+  /** Ids of the subscriptions that an event can bypass, by pattern row. An id appears once per claim. */
   readonly #ids = new Map<string, readonly string[]>();
-  /** For each row of a pattern: its groups. */
+  /** The groups and their members, by pattern row. */
   readonly #groups = new Map<string, Map<string, GroupClaims>>();
   /**
-   * For each row of hashes: how many subscriptions need each hash. Hashes are stored as signed numbers, which need no
-   * extra memory.
+   * Reference count of each hash, by row. Hashes are stored as signed 32-bit integers, which need no heap allocation.
    */
   readonly #sets = new Map<string, Map<number, number>>();
-  /** For each topic without wildcards: number of subscriptions, while these topics have their own rows. */
+  /** Number of subscriptions, by topic without wildcards. Empty once `#isHashed` is true. */
   readonly #exact = new Map<string, number>();
+  /** The lossless subscriptions, by lane key. */
   readonly #lanes = new Map<string, InterestOwner>();
   readonly #summaries = new Map<InterestOwner, PatternSummary>();
   readonly #withdrawn = new Set<InterestOwner>();
+  /** Keys of the rows that are in the table now. */
   readonly #written = new Set<string>();
   readonly #dirty = new Set<string>();
+  /** True once topics without wildcards are announced as hashes. */
   #isHashed = false;
   #isWithdrawn = false;
   #hasLeftGroups = false;
+  /** True while a flush is scheduled for the end of the turn. */
   #isFlushing = false;
 
   constructor(table: SharedTable, clock: Clock, exactRowsMax: number) {
@@ -85,7 +97,10 @@ export class InterestWriter {
     this.#flushLater();
   }
 
-  /** Tells peers a summary of the wanted patterns. They get the subscription's own patterns only while the summary is not complete. */
+  /**
+   * Announces a summary of the patterns that are added to the returned set. The subscription's own patterns are
+   * announced only while the summary is incomplete.
+   */
   narrow(part: InterestOwner): WantedPatterns {
     const summary = new PatternSummary((row, hash, by) => {
       if (hash === undefined) this.#changePattern(interestKeyToText(row), part, by);
@@ -116,7 +131,10 @@ export class InterestWriter {
     this.#flushLater();
   }
 
-  /** Removes a subscription or responder for good. A lossless member keeps its lane, so that it gets what peers have queued for it. */
+  /**
+   * Withdraws a subscription or responder permanently. A lossless group member keeps its lane, so that it still gets
+   * what peers have queued for it.
+   */
   withdrawPart(part: InterestOwner, kind: InterestKind): void {
     if (!part.options.broker) return;
     const claims = this.#held.get(part) ?? claimsOf(part, kind, part.filter);
@@ -127,14 +145,14 @@ export class InterestWriter {
     this.#flushLater();
   }
 
-  /** Peers no longer choose this node for the events of any group. */
+  /** Withdraws all group memberships, so that peers no longer choose this node for the events of any group. */
   leaveGroups(): void {
     this.#hasLeftGroups = true;
     for (const key of this.#groups.keys()) this.#dirty.add(key);
     this.#flushLater();
   }
 
-  /** Removes all rows for good, because this node is about to stop. */
+  /** Removes all rows permanently, because this node is about to stop. */
   withdraw(): void {
     this.#isWithdrawn = true;
     for (const key of this.#written) this.#table.remove(key);
@@ -295,7 +313,7 @@ export class InterestWriter {
   }
 }
 
-/** Interest in events, or in requests to answer. */
+/** Whether a row announces subscriptions to events, or responders to requests. */
 export type InterestKind = 'events' | 'requests';
 
 function claimsOf({ options, order }: InterestOwner, kind: InterestKind, filter: SubscriptionFilter): readonly Claim[] {
@@ -321,6 +339,7 @@ function claimsOf({ options, order }: InterestOwner, kind: InterestKind, filter:
 
 const noClaims: readonly Claim[] = [];
 
+/** One reference from a subscription or responder to the rows of the interest table. */
 type Claim =
   | { readonly kind: 'lane'; readonly lane: string }
   | { readonly kind: 'exact'; readonly topic: string }

@@ -16,7 +16,6 @@ import type { Peer } from './peer.js';
 import { usesSharedLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 
-/** Dependencies of `LaneAcceptor`. */
 export interface LaneAcceptorDeps {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -27,7 +26,8 @@ export interface LaneAcceptorDeps {
 }
 
 /**
- * Accepts the lanes that peers open. Passes their events on, and reports missing events to the subscriptions concerned.
+ * Accepts the lanes that peers open. Passes their events to the `Deliverer`, and reports gaps to the affected
+ * subscriptions.
  */
 export class LaneAcceptor {
   readonly #deps: LaneAcceptorDeps;
@@ -42,7 +42,7 @@ export class LaneAcceptor {
     this.#log = new LimitedLog(deps.logger, deps.clock);
   }
 
-  /** Peers may now open lanes for this lossless subscription. */
+  /** Allows peers to open lanes for this lossless subscription. */
   addLossless(subscriber: Subscriber): void {
     this.#lossless.set(String(subscriber.order), subscriber);
   }
@@ -63,7 +63,7 @@ export class LaneAcceptor {
     const { key } = hello;
     peer.inLanes.get(key)?.close();
     const { window, reports, known, old } = peer.openWindow(hello);
-    // The sender gave up its old window. Events on their way are lost; nobody knows how many.
+    // The sender has abandoned its old window. An unknown number of events in transit are lost.
     if (old !== undefined && !old.finished) this.#reportGap(peer, key, { from: old.last + 1, to: undefined });
     const { clock, meter, deliverer } = this.#deps;
     const host = {
@@ -89,7 +89,10 @@ export class LaneAcceptor {
     return lane.sink(() => feed.taken(lane));
   }
 
-  /** The peer is gone, or has a newer epoch. Events on their way are lost, unless the peer sent its final number. */
+  /**
+   * Reports gaps for a peer that is gone or has restarted. Its events in transit are lost, unless it sent its final
+   * number.
+   */
   ended(peer: Peer): void {
     for (const [key, window] of peer.windows) {
       if (!window.finished) this.#reportGap(peer, key, { from: window.last + 1, to: undefined });
@@ -127,12 +130,13 @@ interface LostRange {
 }
 
 /**
- * Frames that a peer may send on the shared lane before it gets new credit. It must cover all frames of one turn: with
- * values of 4 KiB a frame holds only three, and with less credit both sides would wait for each other. The link limits
- * the bytes.
+ * Number of frames that a peer may send on the shared lane before it needs new credit. It must cover all frames of one
+ * turn: with values of 4 KiB a frame holds only three, and with less credit both sides would wait for each other. The
+ * link limits the bytes.
  */
 const sharedCredit = 256;
 
+/** Returns a callback for each received frame, which returns credit whenever half of it is used. */
 function refill(lane: InLane): () => void {
   let taken = 0;
   return () => {

@@ -2,14 +2,16 @@ import { laneBatchMax } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 
 /**
- * Shares the queue of one lossless subscription among the lanes of all peers. A lane gets credit for an item only when
- * there is capacity for all events of that item. Each lane brings capacity for one item, so that idle lanes cannot starve the
- * others. A quarter of the common capacity is left for events of this node.
+ * Shares the queue of one lossless subscription among the lanes of all peers. A lane gets credit for a frame only when
+ * the queue has space for a full batch of events. Each lane adds space for one frame of its own, so that idle lanes
+ * cannot starve the others. A quarter of the shared space is left for local events.
  */
 export class LaneFeed {
   readonly #subscriber: Subscriber;
   readonly #batchMax: number;
+  /** The part of the shared space that lanes may reserve. */
   readonly #reservedMax: number;
+  /** The unused credit of each lane, in frames. The map's order is the round-robin order. */
   readonly #granted = new Map<FedLane, number>();
   #isGranting = false;
 
@@ -28,7 +30,7 @@ export class LaneFeed {
     this.#grant();
   }
 
-  /** An item arrived; its events are now in the queue or already done. */
+  /** Called when a frame has arrived, and its events are queued or already handled. */
   taken(lane: FedLane): void {
     const granted = this.#granted.get(lane);
     if (granted !== undefined && granted > 0) {
@@ -39,7 +41,7 @@ export class LaneFeed {
     this.#grant();
   }
 
-  /** Gives credit for one item to each lane in turn, while there is capacity. */
+  /** Grants credit round-robin, one frame at a time, while there is capacity. */
   #grant(): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
@@ -73,8 +75,8 @@ export class LaneFeed {
   }
 
   /**
-   * The first item of a lane always has its own capacity. For more items it needs common capacity, not counting the capacity of
-   * lanes without credit.
+   * Checks whether a lane can get credit for another frame. Its first frame uses the lane's own space. Further frames
+   * need shared space, which excludes that of lanes without credit.
    */
   #hasPlace(granted: number): boolean {
     const { capacity, state } = this.#subscriber;
@@ -88,9 +90,9 @@ export class LaneFeed {
 /** A lane from a peer. */
 export interface FedLane {
   readonly isOpen: boolean;
-  /** Allows more items. */
+  /** Grants credit for more frames. */
   request(count: number): void;
 }
 
-/** Most items that one lane may have credit for. */
+/** Maximum number of frames for which one lane may have credit. */
 const grantedMax = 4;

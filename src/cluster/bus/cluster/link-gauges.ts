@@ -5,8 +5,8 @@ import type { BusLinkInfo } from '../link-info.js';
 import { busMetrics } from '../bus-metrics.js';
 
 /**
- * Shows in the metrics how much waits for each peer, so that a stalled peer is visible before events are dropped. It
- * reads the counters when they are needed, so events cost nothing extra. The series of a peer disappear with the peer.
+ * Exports the backlog for each peer as gauges, so that a stalled peer is visible before events are dropped. It polls
+ * the lanes' counters, so events cost nothing extra. The series of a peer disappear with the peer.
  */
 export class LinkGauges {
   readonly #metrics: Metrics;
@@ -55,7 +55,7 @@ export class LinkGauges {
   }
 
   #close(node: string, gauges: PeerGauges): void {
-    // Some metrics cannot forget a series; 0 is then the right value.
+    // Some metrics backends cannot remove a series, and 0 is then the correct value.
     gauges.unacknowledged.set(0);
     gauges.heldBytes.set(0);
     this.#metrics.forget?.(busMetrics.unacknowledged.name, { node });
@@ -63,7 +63,7 @@ export class LinkGauges {
   }
 }
 
-/** How old the gauges can be. */
+/** Maximum age of the gauge values. */
 export const linkGaugesPeriodMs = 500;
 
 interface PeerGauges {

@@ -3,7 +3,6 @@ import type { Unlisten } from '../../../base/listeners.js';
 import type { Links } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';
 
-/** Dependencies of `whenLinked`. */
 export interface LinkWaitDeps {
   readonly clock: Clock;
   readonly links: Links;

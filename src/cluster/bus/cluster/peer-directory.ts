@@ -10,38 +10,41 @@ import { Peer } from './peer.js';
 import type { ResolvedClusterBusOptions } from '../options.js';
 import { Routes } from './routes.js';
 
-/** Dependencies of `PeerDirectory`. */
 export interface PeerDirectoryDeps {
   readonly membership: Membership;
   readonly codec: LaneCodec;
   readonly options: ResolvedClusterBusOptions;
   readonly lanes: OutLaneHost;
-  /** The peer is gone, or has a newer epoch. Its lanes have ended. */
+  /** Called when a peer is gone or has a newer epoch. Its lanes have ended. */
   onEnded(peer: Peer): void;
-  /** A peer has members in these groups. */
+  /** Called when a row shows that a peer has members in these groups. */
   onGroups(peer: Peer, groups: readonly GroupInterest[]): void;
-  /** A subscription of the peer cannot be read, so it gets no events. */
+  /** Called when a subscription of the peer cannot be parsed, and so gets no events. */
   onMalformedRow(peer: Peer, key: string): void;
-  /** A waiting source may be able to continue, because a peer, its link or its interest changed. */
+  /** Called when a waiting source may be able to continue, because a peer, its link or its interest has changed. */
   onCapacity(): void;
 }
 
 /**
- * All peers that the bus knows from links, members and the interest table. A newer epoch of a node replaces the older
- * one. A peer is kept while its node is a member: without a link, its windows and interest wait for the next one.
+ * Tracks the peers of the bus, with their lanes and routes. `ClusterOutlet` feeds it the changes of links, membership
+ * and the interest table.
+ *
+ * There is at most one `Peer` per node name, and a newer epoch replaces the older one. A peer lasts as long as its node
+ * is a member: while the link is down, its windows and interest are retained for the next link.
  */
 export class PeerDirectory {
   readonly routes: Routes = new Routes();
   readonly #deps: PeerDirectoryDeps;
   readonly #peers = new Map<string, Peer>();
   #windowIds = 1;
+  /** Number of peers with `isBasic`. */
   #basicPeers = 0;
 
   constructor(deps: PeerDirectoryDeps) {
     this.#deps = deps;
   }
 
-  /** True when a peer has an older build that cannot read everything the codec writes. */
+  /** True if some peer runs an older release that cannot read everything the codec writes. */
   get hasBasicPeers(): boolean {
     return this.#basicPeers > 0;
   }
@@ -54,7 +57,9 @@ export class PeerDirectory {
     return this.#peers.get(name);
   }
 
-  /** Finds or makes the peer for a node; `undefined` if a newer epoch of the node is known. */
+  /**
+   * Returns the peer for a node, creating it if necessary. Returns `undefined` if a newer epoch of the node is known.
+   */
   get(id: NodeId): Peer | undefined {
     const held = this.#peers.get(id.name);
     if (held !== undefined && held.id.epoch === id.epoch) return held;
@@ -167,7 +172,7 @@ export class PeerDirectory {
     this.#deps.onCapacity();
   }
 
-  /** Opens or ends the lane of a lossless subscription of a peer. */
+  /** Opens or retires the lane for a peer's lossless subscription, to match its interest row. */
   #fitLane(peer: Peer, rowKey: string, key: string): void {
     const want = peer.interest.get(rowKey);
     const lane = peer.ownLanes.get(key);
@@ -192,11 +197,11 @@ function readsAll(codec: LaneCodec, { peer }: Link): boolean {
   return codec.capabilities.every((capability) => peer.capabilities.has(capability));
 }
 
-/** Most events in one frame. Larger frames save nothing. */
+/** Maximum number of events in one frame of the shared lane. Larger frames save nothing. */
 const sharedBatchMax = 256;
 
 /**
- * Most lanes for lossless subscriptions of one peer: twice the limit of a node, because old and new rows may arrive in
- * any order.
+ * Maximum number of lanes for the lossless subscriptions of one peer. It is twice the limit of a node, because old and
+ * new rows may arrive in any order.
  */
 const ownLanesMax = 2 * lanesOfNodeMax;

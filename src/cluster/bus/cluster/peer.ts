@@ -12,24 +12,24 @@ import type { OutLane } from '../lanes/out-lane.js';
 export class Peer {
   readonly id: NodeId;
   readonly vocabulary: PeerVocabulary;
-  /** For all events except those for lossless subscriptions. */
+  /** The outgoing lane for all events except those for lossless subscriptions. */
   readonly shared: OutLane;
-  /** For lossless subscriptions of the peer, by their key. */
+  /** The outgoing lanes for the peer's lossless subscriptions, by key. */
   readonly ownLanes: Map<string, OutLane> = new Map();
-  /** Lanes whose subscription has ended, while the peer may still answer what was sent on them. */
+  /** Lanes whose subscription has ended, but on which the peer may still report results. */
   retired: readonly OutLane[] = [];
   readonly inLanes: Map<string, InLane> = new Map();
   readonly windows: Map<string, ReceiveWindow> = new Map();
   /** Results of confirmed events, by lane. */
   readonly reports: Map<string, HandledReports> = new Map();
-  /** What it subscribed to, by row key. */
+  /** The peer's interest, by row key. */
   readonly interest: Map<string, PeerInterest> = new Map();
-  /** Shared by all its events without options. */
+  /** The metadata that all of the peer's events without options share. */
   readonly plainMetadata: EventMetadata;
   link: Link | undefined;
   wasLinked = false;
   isSuspect = false;
-  /** True when its build lacks capabilities of the codec. This never changes within an epoch. */
+  /** True if the peer's release is missing some capabilities of the codec. This never changes within an epoch. */
   isBasic = false;
 
   constructor(id: NodeId, vocabulary: PeerVocabulary, shared: OutLane) {
@@ -49,7 +49,10 @@ export class Peer {
     return [this.shared, ...this.ownLanes.values(), ...this.retired];
   }
 
-  /** Finds or makes the window of a lane. If another window was open, it has ended and is returned as `old`. */
+  /**
+   * Returns the receive window of a lane, creating it if necessary. If a different window was open, it has ended and is
+   * returned as `old`.
+   */
   openWindow({ key, windowId, hasSent }: LaneHello): OpenedWindow {
     const held = this.windows.get(key);
     const isSame = held?.windowId === windowId;
@@ -61,7 +64,7 @@ export class Peer {
     return { window, reports, known, old: isSame ? undefined : held };
   }
 
-  /** A subscription of this node has ended: its lane brings nothing more. */
+  /** Discards the receive window of a local subscription that has ended. */
   closeWindow(key: string): void {
     this.windows.delete(key);
     this.reports.delete(key);
@@ -72,13 +75,13 @@ export class Peer {
   }
 }
 
-/** The receiving end of a lane. */
+/** The receiver's state for a lane that has just been opened. */
 export interface OpenedWindow {
   readonly window: ReceiveWindow;
   readonly reports: HandledReports;
-  /** True when it continues an earlier connection. */
+  /** True if the window continues from an earlier connection. */
   readonly known: boolean;
-  /** The window that it replaces. */
+  /** The window that this one replaces. */
   readonly old: ReceiveWindow | undefined;
 }
 
@@ -90,7 +93,7 @@ export type PeerInterest =
       readonly kind: 'values';
       readonly peer: Peer;
       readonly text: string;
-      /** The segment whose hash is looked up; -1: the whole topic. */
+      /** Index of the topic segment whose hash is looked up, or -1 for the whole topic. */
       readonly index: number;
       readonly buckets: Map<number, Uint32Array>;
     };

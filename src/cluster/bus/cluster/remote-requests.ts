@@ -1,3 +1,13 @@
+/**
+ * Carries bus requests between nodes. `askLink` is the requester's side, and `answerStream` the responder's.
+ *
+ * A request is one RSocket request-stream: the metadata has the topic and options, the data has the value, and each
+ * item is a response. RSocket credit provides backpressure, and the responding node enforces the deadline with its own
+ * timer. Large values are decoded in slices, which preserves the order of responses and of the stream's end.
+ *
+ * An error says whether the handler may have run: `not-executed` if the request was never written to the link, and
+ * `link-lost` if the link ended afterwards.
+ */
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
@@ -21,10 +31,7 @@ import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, typ
 import { noHeaders } from '../event.js';
 import { answerCredit, noAnswers, type AnswerSink, type AnswerSource, type BusRequest } from '../answers.js';
 
-/**
- * Sends a request to another node as one RSocket request-stream. The metadata contains topic and options, the data
- * contains the value; each item is an answer.
- */
+/** Sends a request to another node, and passes its responses to `sink`. */
 export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: AnswerSink): AnswerSource {
   const { clock, codec } = host;
   const metadata = writeRequest(request, link.peer.wireVersion);
@@ -33,11 +40,11 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
     data = request.packed ?? codec.encode(request.value);
     assertFits(link, 'the request', metadata.length + data.length);
   } catch (error) {
-    // Responders of this node may answer all the same.
+    // Fail only this target: local responders can still respond.
     sink.onEnd(ClusterError.from(error, 'invalid-value'));
     return noAnswers;
   }
-  /** From the first long answer on. */
+  /** Created at the first large response. All later responses go through it, to keep their order. */
   let queue: LongValueQueue | undefined;
   const take = (value: unknown): void => sink.onAnswer(value, noHeaders);
   const fail = (error: unknown): void => {
@@ -82,21 +89,20 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
   return { request: (count) => stream.request(count), cancel };
 }
 
-/** What encodes and decodes requests and answers. */
+/** The dependencies for encoding and decoding requests and responses. */
 export interface CodecHost {
   readonly clock: Clock;
   readonly codec: LaneCodec;
 }
 
-/** What answering needs. */
 export interface AnswerHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
-  /** Lets the responders of this node answer. */
+  /** Passes a request to the responders of this node. */
   answer(request: BusRequest, source: string, sink: AnswerSink): AnswerSource;
 }
 
-/** Answers a request from a peer. */
+/** Serves a request from a peer. */
 export function answerStream(host: AnswerHost, incoming: IncomingStream): StreamSink {
   const { stream, payload } = incoming;
   const source = stream.link.peer.name;
@@ -114,13 +120,13 @@ export function answerStream(host: AnswerHost, incoming: IncomingStream): Stream
   try {
     value = host.codec.decode(payload.data());
   } catch {
-    // A value that cannot be decoded is answered like any other malformed request.
+    // A value that cannot be decoded is refused like any other malformed request.
     return refuse();
   }
   return begin(value);
 }
 
-/** Decodes a long request in slices. The sink that `begin` makes gets all that follows. */
+/** Decodes a large request in slices, and then forwards the stream's signals to the sink that `begin` creates. */
 function beginLater(
   host: CodecHost,
   payload: PayloadView,
@@ -148,14 +154,19 @@ function beginLater(
   };
 }
 
-/** Sends answers as credit allows. A few answers of each responder may wait for credit. */
+/**
+ * Sends the responses to one remote request as credit allows. A few responses of each responder may wait for credit.
+ */
 class AnsweringStream implements StreamSink {
   readonly #host: AnswerHost;
   readonly #stream: IncomingStream['stream'];
   readonly #source: AnswerSource;
+  /** Encoded responses that are waiting for credit. */
   readonly #waiting: Uint8Array[] = [];
   readonly #cancelTimer: () => void;
+  /** True once the RSocket stream has ended or was cancelled. */
   #isOver = false;
+  /** The outcome of the responders. It is sent after the responses in `#waiting`. */
   #ended: { readonly error: ClusterError | undefined } | undefined;
 
   constructor(host: AnswerHost, incoming: IncomingStream, asked: { request: BusRequest; source: string }) {
@@ -163,7 +174,7 @@ class AnsweringStream implements StreamSink {
     this.#stream = incoming.stream;
     const { clock } = host;
     this.#cancelTimer = clock.setTimer(after(clock.now(), asked.request.timeoutMs), () => this.#timeOut());
-    // Last, because the request may end during this call if nobody answers.
+    // This comes last, because the request can end synchronously if it has no responder.
     this.#source = this.#ask(asked.request, asked.source);
   }
 
@@ -212,7 +223,7 @@ class AnsweringStream implements StreamSink {
     this.#pump();
   }
 
-  /** An answer cannot be sent: the requester learns why, and that the responder ran. */
+  /** Fails the request because a response cannot be sent. The error has the reason, and says that the responder ran. */
   #fail({ code, message, details }: ClusterError): void {
     this.#ended ??= { error: new ClusterError(code, withoutCode(message), { details, ran: true }) };
     this.#source.cancel();
@@ -249,7 +260,7 @@ class AnsweringStream implements StreamSink {
   }
 }
 
-/** A longer payload would end the link, because no peer accepts it. */
+/** Throws `too-large` for a payload that no peer accepts, which would otherwise end the link. */
 function assertFits(link: Link, what: string, bytes: number): void {
   const bytesMax = Math.min(eventBytesMax, link.payloadMaxBytes);
   if (bytes <= bytesMax) return;
@@ -257,7 +268,7 @@ function assertFits(link: Link, what: string, bytes: number): void {
 }
 
 const flagPlain = 1;
-/** Only sent to nodes whose interest row is marked as unsure, so earlier releases never get it. */
+/** Marks a probe. It is sent only to nodes whose interest row has `isUnsure`, so earlier releases never get it. */
 const flagQuestion = 2;
 
 function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
@@ -301,10 +312,10 @@ function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefine
   return (flags & flagQuestion) === 0 ? request : { ...request, isQuestion: true };
 }
 
-/** Longest time that a responder works for one request. */
+/** Upper bound for the timeout of a request from another node. */
 const timeoutMaxMs = 24 * 60 * 60 * 1000;
 
-/** Codes of requests that no handler has seen. */
+/** Error codes of requests that no handler has seen. */
 const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['overloaded', 'no-responders', 'unauthorized']);
 
 function errorCodeOf(error: ClusterError): number {

@@ -24,14 +24,14 @@ import { emptyReceipt } from '../delivery-plan.js';
 export interface PeerRoute extends Route, NumberedTopic {
   /** Nodes with subscriptions outside groups. */
   readonly peers: readonly Peer[];
-  /** Lossless subscriptions. */
+  /** The dedicated lanes of lossless subscriptions outside groups. */
   readonly lanes: readonly { readonly peer: Peer; readonly key: string }[];
   readonly groups: readonly PeerRouteGroup[];
-  /** The matching interest, for `explain`. */
+  /** The matching interest rows. */
   readonly wants: readonly PeerInterest[];
 }
 
-/** The part of a route that is left when these subscriptions get the event in another way. */
+/** Returns the part of a route that remains when these subscriptions get the event by another path. */
 export function withoutBypassed(
   route: PeerRoute,
   bypassed: readonly string[] | undefined,
@@ -41,7 +41,7 @@ export function withoutBypassed(
   return { peers, lanes: route.lanes };
 }
 
-/** True if the row stands for a subscription on the shared lane, outside groups, that is not bypassed. */
+/** Checks whether a row includes an ungrouped subscription on the shared lane that is not bypassed. */
 function isLeft(want: PeerInterest, bypassed: readonly string[]): boolean {
   if (want.kind !== 'pattern') return want.kind !== 'lane';
   const { plain, ids } = want.interest;
@@ -53,14 +53,24 @@ export interface PeerRouteGroup extends RouteGroup {
   readonly nodes: readonly PeerMember[];
 }
 
-/** Finds the nodes that subscribed to a topic: an index of all peers' interest rows. */
+/**
+ * The routing table of the bus: an index of all peers' interest rows. `PeerDirectory` updates it as rows change, and
+ * the outlet looks up topics in it.
+ *
+ * Events and requests have one topic trie each. The route of a topic is built on first use, and cached until a row
+ * changes. A route has only what follows from the rows. The state of links and lanes is read live through `PeerMember`,
+ * so that changes to it do not invalidate the cache.
+ *
+ * The tries always contain exactly the entries of the peers' `interest` maps. Hash rows can match a topic by collision,
+ * so the receiver checks each event again. Rows and patterns of a later release are ignored.
+ */
 export class Routes {
   followers: Followers | undefined;
   /** Called when rows change. */
   onChange: (() => void) | undefined;
   readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
   readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((wants) => wants);
-  /** The value of the last pattern row, and its decoded form. */
+  /** The value of the last pattern row that was read, and its decoded form. */
   #readValue: Uint8Array | undefined;
   #readInterest: PatternInterest | undefined;
 
@@ -90,7 +100,7 @@ export class Routes {
   set(peer: Peer, keyText: string, value: Uint8Array): boolean {
     this.remove(peer, keyText);
     const key = findInterestKey(keyText);
-    // A row of a later build cannot be routed here.
+    // Ignore a row of a later release.
     if (key === undefined) return true;
     if (key.kind === 'hashed' || key.kind === 'indexed') {
       const hashes = readHashes(value);
@@ -150,7 +160,10 @@ export class Routes {
     return interest === undefined ? undefined : { kind: 'pattern', peer, text: key.pattern, interest };
   }
 
-  /** All buckets of a pattern share one entry, so that routing checks only one bucket. */
+  /**
+   * Sets or removes one bucket of hashes. All buckets of a pattern share one trie entry, so that routing checks only
+   * one bucket.
+   */
   #setBucket(peer: Peer, key: BucketKey, hashes: readonly number[] | undefined): void {
     const { text, index } = key.kind === 'hashed' ? wholeTopic : { text: key.pattern, index: key.index };
     const wantKey = `x ${index} ${text}`;
@@ -176,7 +189,7 @@ type BucketKey = Extract<InterestKey, { readonly kind: 'hashed' | 'indexed' }>;
 
 const wholeTopic = { text: '/**', index: -1 };
 
-/** One node's members of a group. Reads the current state of the peer. */
+/** One node's members of a group. The getters read the peer's current state, so a cached route stays valid. */
 export class PeerMember implements RouteMember {
   readonly peer: Peer;
   readonly node: string;
@@ -211,7 +224,7 @@ export class PeerMember implements RouteMember {
   }
 }
 
-/** The lane of a lossless member. Reads the current state of the lane. */
+/** The lane of a lossless member. The getters read the lane's current state. */
 class MemberLane implements RouteLane {
   readonly key: string;
   readonly order: number;
@@ -306,13 +319,16 @@ function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): 
   };
 }
 
-/** The sender decides this, because a node of an earlier release would give a note for the history to a subscriber of all topics. */
+/**
+ * Checks whether a row may receive the notes for a history. The sender filters, because a node of an earlier release
+ * would deliver them to a subscriber of all topics.
+ */
 function asksForNotes(want: PeerInterest): boolean {
   if (want.kind === 'lane') return want.interest.patterns.some((text) => namesNotes(text));
   return want.kind === 'values' || namesNotes(want.text);
 }
 
-/** Checks the hashes; their pattern alone matches too much. */
+/** Checks a topic against the hashes of a row, whose pattern alone matches too much. */
 function isWanted(want: PeerInterest, topic: string): boolean {
   if (want.kind !== 'values') return true;
   const hash = hashText(want.index < 0 ? topic : (topicToSegments(topic)[want.index] ?? ''));
@@ -346,7 +362,7 @@ function patternsOf(want: PeerInterest): readonly TopicPattern[] {
     try {
       return parsePattern(text);
     } catch {
-      // Malformed, or the syntax of a later build: it cannot be routed.
+      // The pattern is malformed, or has the syntax of a later release, so it cannot be routed.
       return [];
     }
   });

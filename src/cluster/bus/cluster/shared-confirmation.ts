@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.js';
 
-/** One confirmation for many events. It takes events until the end of the turn. */
+/** One delivery confirmation shared by many events. It accepts events until the end of the turn. */
 export class SharedConfirmation implements ConfirmListener {
   readonly level = 'delivered';
   /** The number of copies that were refused, lost, or not confirmed in time. */
@@ -29,7 +29,7 @@ export class SharedConfirmation implements ConfirmListener {
     return !this.#isClosed && this.#copies < copiesMax;
   }
 
-  /** An event has `copies`, of which the lanes took `accepted`. */
+  /** Adds an event with `copies` copies, of which the lanes accepted `accepted`. */
   count(copies: number, accepted: number): void {
     this.#copies += copies;
     this.#settled += copies - accepted;
@@ -42,7 +42,7 @@ export class SharedConfirmation implements ConfirmListener {
   }
 
   resent(): void {
-    // The receiver drops what it has already.
+    // Nothing to do: the receiver drops duplicates.
   }
 
   whenOver(run: () => void): void {
@@ -63,8 +63,8 @@ export class SharedConfirmation implements ConfirmListener {
   }
 }
 
-/** The same as the default of `publishConfirmed`. */
+/** Confirmation timeout, equal to the default of `publishConfirmed`. */
 const deadlineMs = 5000;
 
-/** In a long turn, the first events do not wait for the last. */
+/** Maximum copies per confirmation, so that the first events of a long turn do not wait for the last. */
 const copiesMax = 256;

@@ -1,19 +1,22 @@
 import { ByteWriter, keptBytesMax } from '../../../base/bytes.js';
 
 /**
- * Memory for encoded events that wait for their acknowledgement. Many events share a chunk, because separate memory for
- * each event costs more than encoding it. Written bytes do not change while somebody holds their chunk.
- * Chunks are therefore small, and lanes count whole chunks. The chunk size follows the size of the events, so that
- * several fit and few have to grow, which would copy the chunk.
+ * A slab allocator for encoded events that wait for their acknowledgement. Many events share one reference-counted
+ * chunk, because a separate allocation per event costs more than encoding it. Written bytes never change while their
+ * chunk is held.
+ *
+ * One unacknowledged event retains its whole chunk, so chunks are small and lanes count whole chunks. The chunk size
+ * adapts to the size of the events, so that several fit and a chunk rarely has to grow, which copies it.
  */
 export class BodySlab {
   readonly #free = new FreeChunks();
+  /** The chunk that still has space for events, unless it is lent out. */
   #spare: OpenChunk | undefined;
   #chunkBytes = chunkMinBytes;
   /** The expected size of the next event: the largest recent one, decreasing over time. */
   #capacityBytes = capacityMinBytes;
 
-  /** Lends a chunk; new bytes go behind the old ones. A nested call gets another chunk. */
+  /** Lends a chunk, to which the caller appends. A nested call gets a different chunk. */
   take(): OpenChunk {
     const spare = this.#spare;
     this.#spare = undefined;
@@ -21,16 +24,16 @@ export class BodySlab {
   }
 
   /**
-   * Takes a chunk back after an event of `eventBytes`. Returns the chunk that has the event; the caller holds it.
-   * A chunk that an exception kept back is simply replaced.
+   * Takes a chunk back after an event of `eventBytes` was written. Returns the chunk that contains the event, with a
+   * hold for the caller. A chunk that is not returned because of an exception is simply replaced.
    */
   give(open: OpenChunk, eventBytes: number): BodyChunk {
     const { writer } = open;
     if (writer.buffer !== open.chunk.bytes) this.#move(open);
     const { chunk } = open;
     chunk.hold();
-    // Each of the next events would get a chunk of this size, however short it is, and a lane would have space for only one of them.
-    // A link sends such a chunk by reference, so it is never released.
+    // Do not adapt to an oversized chunk: each following event, however short, would get one of this size, and a lane
+    // has space for only one. A link sends such a chunk by reference, so it is never released.
     if (writer.buffer.length > keptBytesMax) return chunk;
     if (eventBytes + headBytes > this.#capacityBytes) this.#fit(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#capacityBytes) this.#spare = open;
@@ -43,14 +46,16 @@ export class BodySlab {
     return { chunk, writer: new ByteWriter(chunk.bytes) };
   }
 
-  /** Larger memory is another chunk. Otherwise the earlier events would keep memory that no lane counts. */
+  /**
+   * Wraps the writer's grown buffer in a new chunk. Otherwise earlier events would retain memory that no lane counts.
+   */
   #move(open: OpenChunk): void {
     open.chunk.release();
     open.chunk = new BodyChunk(this.#free, open.writer.buffer);
     open.chunk.hold();
   }
 
-  /** The chunk takes no more events. Its last one had `eventBytes`. */
+  /** Closes a chunk to further events, and lowers the expected size. `eventBytes` is the size of its last event. */
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
     if (this.#capacityBytes <= capacityMinBytes) return;
@@ -60,7 +65,7 @@ export class BodySlab {
   }
 
   #fit(expectedBytes: number): void {
-    // `give` learns nothing from a longer chunk, so that size would stay for ever.
+    // Cap the size: `give` does not adapt on a larger chunk, so a larger size would never decrease.
     const capacityBytes = Math.min(expectedBytes, keptBytesMax);
     this.#capacityBytes = capacityBytes;
     const wanted = Math.max(capacityBytes, Math.min(chunkMaxBytes, Math.max(chunkMinBytes, capacityBytes * eventsMin)));
@@ -68,13 +73,16 @@ export class BodySlab {
   }
 }
 
-/** A chunk that takes events. Only the slab uses `chunk`. */
+/** A chunk to which events can be appended. Only the slab uses `chunk`. */
 export interface OpenChunk {
   chunk: BodyChunk;
   readonly writer: ByteWriter;
 }
 
-/** The memory of some events. It is written again after its last holder has released it. A missing release only costs new memory. */
+/**
+ * Reference-counted memory for several events. It is reused after its last holder has released it. A missed release
+ * only costs a new allocation.
+ */
 export class BodyChunk {
   readonly bytes: Uint8Array;
   readonly #free: FreeChunks;
@@ -85,7 +93,7 @@ export class BodyChunk {
     this.#free = free;
   }
 
-  /** Only somebody who got the chunk from a holder may call this. */
+  /** Adds a reference. Call this only on a chunk that is still held. */
   hold(): void {
     this.#holders += 1;
   }
@@ -98,13 +106,13 @@ export class BodyChunk {
 }
 
 /**
- * Chunks that nobody holds. New memory for each would make V8 collect the whole heap many times in a second.
- * They are weakly held, so that a node at rest loses them with its next full collection.
+ * A pool of chunks that nobody holds. Allocating each chunk anew would make V8 run full collections many times a
+ * second. The pool is weakly referenced, so an idle node frees it at its next full collection.
  */
 class FreeChunks {
   #lists: WeakRef<FreeLists> | undefined;
 
-  /** A chunk that the caller holds. It may have the bytes of earlier events. */
+  /** Returns a chunk with a hold for the caller. It may still contain the bytes of earlier events. */
   take(capacityBytes: number): BodyChunk {
     const lists = this.#lists?.deref();
     const used = lists?.bySize.get(capacityBytes)?.pop();
@@ -122,8 +130,8 @@ class FreeChunks {
       lists = { bytes: 0, bySize: new Map() };
       this.#lists = new WeakRef(lists);
     }
-    // At the limit all of them go, because they may have sizes that no event needs any more.
-    // New lists would not free them, because a `WeakRef` keeps its target until the end of the turn.
+    // At the limit, discard all chunks, because they may have sizes that are no longer needed. Replacing the lists
+    // would not free them, because a `WeakRef` retains its target until the end of the turn.
     if (lists.bytes + length > freeBytesMax) {
       lists.bySize.clear();
       lists.bytes = 0;
@@ -140,19 +148,19 @@ interface FreeLists {
   readonly bySize: Map<number, BodyChunk[]>;
 }
 
-/** About eighty device events. A lane that holds one of them keeps the whole chunk. */
+/** Minimum chunk size, enough for about eighty device events. A lane that holds one of them retains the whole chunk. */
 const chunkMinBytes = 8192;
 const chunkMaxBytes = 65_536;
-/** Chunks have few different sizes, so that a free one usually fits. */
+/** Chunk sizes are multiples of this, so that there are few sizes and a free chunk usually fits. */
 const stepBytes = 4096;
-/** What the window of one lane holds by default. */
+/** Size limit of the pool, equal to the default window of one lane. */
 const freeBytesMax = 8_388_608;
-/** Events that should fit into a chunk, as long as it stays below `chunkMaxBytes`. */
+/** Number of events that should fit into a chunk, as long as it stays below `chunkMaxBytes`. */
 const eventsMin = 8;
 
-/** Most events fit into this. A chunk with less free space takes no more events. */
+/** Minimum expected event size; most events fit into it. A chunk with less free space is closed. */
 const capacityMinBytes = 512;
 /** Upper bound for the part of a record before its value. */
 const headBytes = 64;
-/** How much of the expected size remains after each full chunk. */
+/** Factor by which the expected event size decays with each closed chunk. */
 const kept = 0.75;

@@ -11,16 +11,16 @@ import { noHeaders } from '../event.js';
 import type { OutEvent } from './out-event.js';
 import type { Outgoing } from '../outlet.js';
 
-/** Keeps the number of a topic with its route, so that no event has to look it up. */
+/** Caches the wire number of a topic in its route, so that it is not looked up for each event. */
 export interface NumberedTopic {
-  /** 0: the topic has no number yet. */
+  /** The topic's number, or 0 if it has none yet. */
   number: number;
 }
 
 /**
- * Encodes events as records. An event is encoded once for all lanes, into the memory where it waits for its
- * acknowledgement. If some peers run an older build, a second, simpler form is encoded for them.
- * The caller holds the memory of each event until it calls `releaseEncoded`.
+ * Encodes events as wire records. An event is encoded once for all lanes, directly into the memory where it waits for
+ * its acknowledgement. If some peers run an older release, a second, simpler form is encoded for them. The caller holds
+ * the memory of each event until it calls `releaseEncoded`.
  */
 export class EventEncoder {
   readonly #values: LaneEncoder;
@@ -77,7 +77,7 @@ export class EventEncoder {
     if (rest === undefined) writer.endBlock(event.bodyStart);
     else endBeforeRest(writer, event, all);
     const end = writer.length;
-    // The writer may have moved to other memory, and may have moved a long body.
+    // The writer may have reallocated its buffer, and may have shifted a long body.
     event.chunk = this.#slab.give(open, end - event.start);
     event.bytes = writer.buffer;
     event.bodyStart = end - length;
@@ -87,7 +87,7 @@ export class EventEncoder {
   }
 }
 
-/** Ends the hold of the caller of an encoder, once, after all lanes got the event. */
+/** Releases the hold that the encoder's caller has. Call it once, after all lanes have got the event. */
 export function releaseEncoded(event: OutEvent): void {
   event.chunk.release();
   event.basic?.chunk.release();
@@ -122,7 +122,7 @@ function refuseSize(byteCount: number): never {
   throw new ClusterError('too-large', `the event takes ${byteCount} bytes; at most ${eventBytesMax} are allowed`);
 }
 
-/** Writes a value, or returns its bytes if they exist already and a copy would take long. */
+/** Writes a value. If it is already encoded and too large to copy cheaply, returns its bytes instead. */
 function write(
   values: LaneEncoder,
   value: unknown,
@@ -137,7 +137,7 @@ function write(
   return undefined;
 }
 
-/** Like `endBlock`, for a body of which the writer has only the beginning. */
+/** Like `endBlock`, for a body whose remainder is stored outside the writer. */
 function endBeforeRest(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
   const head = writer.buffer.slice(bodyStart, writer.length);
   writer.close(start);

@@ -3,8 +3,9 @@
  * sends the latest results again, because nobody knows which of them arrived.
  */
 export class HandledReports {
+  /** Number of confirmed events whose handlers are still running. */
   #open = 0;
-  /** The latest results, numbers and codes, as a ring of `resultsMax` entries. */
+  /** Event numbers of the latest results. Together with `#codes`, a ring buffer of `resultsMax` entries. */
   readonly #numbers: number[] = [];
   readonly #codes: number[] = [];
   #next = 0;
@@ -20,17 +21,17 @@ export class HandledReports {
     });
   }
 
-  /** A lane has ended. If another one has replaced it, nothing changes. */
+  /** Removes a lane that has ended. Does nothing if another lane has replaced it. */
   detach(send: ReportSender): void {
     if (this.#send === send) this.#send = undefined;
   }
 
-  /** An event arrived whose sender waits for its handlers. */
+  /** Counts an event whose sender waits for its handlers. */
   begin(): void {
     this.#open += 1;
   }
 
-  /** The handlers of an event are done. */
+  /** Records and sends the result of an event whose handlers are done. */
   settle(number: number, code: number): void {
     this.#open -= 1;
     this.#numbers[this.#next] = number;
@@ -53,5 +54,7 @@ export class HandledReports {
 /** Sends one result to the peer; see `handledCode`. */
 export type ReportSender = (number: number, code: number) => void;
 
-/** Results kept for a reconnect. A confirmation whose result is no longer kept ends by its deadline. */
+/**
+ * Number of results that are retained for a reconnect. A confirmation whose result was evicted ends at its deadline.
+ */
 const resultsMax = 1024;
