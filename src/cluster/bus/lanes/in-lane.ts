@@ -29,10 +29,13 @@ import { Barrier } from '../barrier.js';
 import type { HandledReports } from './handled-reports.js';
 import { laneDeliveryWeight } from './lane-load.js';
 
-/** What all lanes of a peer have in common on the receiving side: the codec's definitions and the numbered topics. */
+/** Decoding state that all incoming lanes of one peer share: the codec's definitions and the topics by id. */
 export interface PeerVocabulary {
   readonly decoder: LaneDecoder;
-  /** A definition could not be read. Later ones are ignored, and values that need them cannot be decoded. */
+  /**
+   * True after a definition could not be read. Later definitions are ignored, so values that need them cannot be
+   * decoded.
+   */
   isBroken: boolean;
   readonly topics: Map<number, string>;
 }
@@ -41,41 +44,61 @@ export interface PeerVocabulary {
 export interface ArrivedEvent {
   readonly topic: string;
   readonly head: EventHead;
+  /** Groups for which the publisher chose this node. */
   readonly won: readonly string[];
   readonly bytes: Uint8Array;
   readonly valueStart: number;
   readonly valueEnd: number;
-  /** A long value is decoded before its event is delivered. */
+  /** The value, if it was large enough to be decoded in time slices before delivery. */
   readonly decoded: DecodedValue | undefined;
 }
 
 /** The outcome of decoding a value. */
 export type DecodedValue = { readonly value: unknown } | { readonly error: unknown };
 
-/** What a lane needs from its owner. */
+/** Services and callbacks that the bus provides to its incoming lanes. */
 export interface InLaneHost {
   readonly clock: Clock;
-  /** For the long values of all lanes. */
+  /** Time-sliced work queue, shared by all lanes, on which deferred frames are processed. */
   readonly slices: SliceQueue;
-  /** Decodes the value of an event that comes next, if somebody may get it. */
+  /**
+   * Decodes the value of the next event in time slices. Yields `undefined` if the event will not be delivered to
+   * anyone.
+   */
   decodeAhead(event: ArrivedEvent): Sliced<DecodedValue | undefined>;
   /**
-   * Delivers to subscriptions of this node. Returns the `handledCode`, or a barrier that opens when the handlers are
+   * Delivers an event to local subscriptions. Returns a `handledCode`, or a barrier that opens when the handlers are
    * done.
    */
   readonly onEvent: (event: ArrivedEvent) => Barrier | number;
   onGap(lane: InLane, missing: MissingRange): void;
-  /** A frame or record that no correct peer sends: the link should be closed. */
+  /** The peer sent a frame or record that violates the protocol. The link should be closed. */
   onMalformed(lane: InLane): void;
   /** A definition, topic or event could not be read and was skipped. A lost event is also reported as a gap. */
   onSkipped(): void;
-  /** A frame that had to wait has failed, for example in a hook. The link cannot catch that. */
+  /**
+   * Processing a deferred frame threw, for example in a hook. The link is no longer on the stack, so it cannot catch
+   * the error.
+   */
   onError(error: unknown): void;
-  /** A record of a kind that only later builds know. */
+  /** A record of an unknown kind, presumably from a newer release, was skipped. */
   onUnknownRecord(): void;
 }
 
-/** Receives one lane on one connection. The window lives longer: the lane of the next connection continues it. */
+/**
+ * Receives the events of one lane (an RSocket channel from one peer) on one connection, delivers them, and sends back
+ * acknowledgements and handler results. `LaneAcceptor` creates one for each channel that a peer opens. The
+ * `ReceiveWindow` and the `HandledReports` outlive it, so the next connection resumes where this one stopped.
+ *
+ * A frame is normally processed synchronously. It is deferred to later turns of the event loop if it is large, if this
+ * turn's budget of group deliveries is spent, or if an earlier frame is still deferred.
+ *
+ * Invariants:
+ * - Events are delivered in order, and none is acknowledged before it is delivered.
+ * - The first response is always the `resume` record.
+ * - Buffered handler results are sent before the acknowledgement that covers their events.
+ * - Closing delivers all deferred events first. A closed lane never reopens.
+ */
 export class InLane {
   readonly key: string;
   readonly window: ReceiveWindow;
@@ -84,20 +107,31 @@ export class InLane {
   readonly #vocabulary: PeerVocabulary;
   readonly #reports: HandledReports;
   readonly #records: RecordEffects;
+  /** Deferred frames, in order of arrival. */
   readonly #held: HeldWorks;
   #cancelAck: CancelTimer | undefined;
   #ackDueAt: MonotonicMs | undefined;
+  /** True if the current frame must be acknowledged as soon as it is processed. */
   #ackNow = false;
+  /** Frame bytes received since the last attempt to acknowledge. */
   #unackedBytes = 0;
+  /** Budget of group deliveries in the current turn of the event loop. */
   readonly #deliveries: TurnBudget;
-  /** Where the body of the record begins at which `#records` has stopped, because the turn was full. */
+  /**
+   * Offset of the record body at which `#records` stopped because the turn's budget was spent. Only set within
+   * `onNext`.
+   */
   #pausedAt: number | undefined;
+  /** True if an acknowledgement is due but the stream has no credit. */
   #isAckWaiting = false;
+  /** Response frames that wait for credit. */
   readonly #waiting: Uint8Array[] = [];
-  /** Results of handlers that are sent together. */
+  /** Encoded `handled` records, buffered so that several share one frame. */
   readonly #results = new ByteWriter(64);
+  /** True while a flush of `#results` is scheduled for the end of the turn. */
   #isSendingLater = false;
   #isOpen = true;
+  /** Number of events received on this connection, excluding duplicates. */
   received = 0;
 
   constructor(host: InLaneHost, setup: InLaneSetup) {
@@ -124,31 +158,40 @@ export class InLane {
     return this.#isOpen;
   }
 
-  /** True while events that have arrived wait for a later turn. */
+  /** True while received events are deferred to a later turn. */
   get isHolding(): boolean {
     return !this.#held.isEmpty;
   }
 
-  /** Delivers those events now. */
+  /** Delivers all deferred events synchronously. */
   deliverHeld(): void {
     this.#held.finish();
   }
 
-  /** Tells the sender how far the window got; the sender waits for this. */
+  /**
+   * Sends the `resume` record with the last sequence number received. The sender sends no events before it has that
+   * record.
+   *
+   * @param known - True if the window continues from an earlier connection.
+   * @param credit - Number of frames that the sender may send at first.
+   */
   begin(known: boolean, credit: number): void {
     writer.reset();
     writer.u8(known ? 1 : 0);
     writer.varint(this.window.last);
     const body = writer.take();
     this.#answer((frame) => writeRecord(frame, recordKind.resume, body));
-    // The message above acknowledges everything received so far.
+    // The `resume` record acknowledges everything received so far.
     this.window.takeAck();
     const again = this.#reports.attach(this.#report);
     if (known && again.length > 0) this.#answer((frame) => writeReports(frame, again));
     if (credit > 0) this.#stream.request(credit);
   }
 
-  /** Makes the sink for the stream. `onFrame` is called after each frame, so that the owner can give credit. */
+  /**
+   * Creates the sink for the stream. `onFrame` is called after each frame is processed, so that the owner can grant
+   * credit.
+   */
   sink(onFrame: () => void): StreamSink {
     const close = (): void => this.close();
     return {
@@ -166,7 +209,7 @@ export class InLane {
           from = this.#pausedAt - payload.dataStart;
           this.#pausedAt = undefined;
         }
-        // `slice` of a Buffer would not copy.
+        // `Buffer.prototype.slice` would not copy.
         const bytes = payload.isOwned ? payload.data() : Uint8Array.prototype.slice.call(payload.data());
         this.#held.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
       },
@@ -174,7 +217,8 @@ export class InLane {
         // The sender is stopping, and waits only a short time.
         this.#held.finish();
         this.#sendAck();
-        // The sender takes the end of this direction as the answer to its final number, so pending results go first.
+        // The sender treats the completion of this direction as the response to its `final` record, so pending results
+        // go first.
         this.#reports.whenIdle(() => {
           this.#sendResults();
           this.#stream.complete();
@@ -187,12 +231,12 @@ export class InLane {
     };
   }
 
-  /** Allows more frames. */
+  /** Grants the sender credit for `count` more frames. */
   request(count: number): void {
     if (this.#isOpen) this.#stream.request(count);
   }
 
-  /** The connection has ended. What has arrived is still delivered, because the sender may be gone. */
+  /** Closes the lane. Deferred events are still delivered, because the sender may be gone and unable to resend them. */
   close(): void {
     this.#held.finish();
     this.#isOpen = false;
@@ -212,7 +256,10 @@ export class InLane {
     onFrame();
   }
 
-  /** Leaves out the records whose body begins before `from`. Returns false at the first malformed record. */
+  /**
+   * Processes a deferred frame, skipping records whose body begins before `from`. Returns false if the frame is
+   * malformed.
+   */
   *#readRecords(bytes: Uint8Array, from: number): Sliced<boolean> {
     const records: (readonly [kind: number, start: number, end: number])[] = [];
     const record: RecordEffects['record'] = (kind, _bytes, start, end) => records.push([kind, start, end]) > 0;
@@ -233,9 +280,10 @@ export class InLane {
     return kind === recordKind.won && this.#deliveries.left <= 0;
   }
 
+  /** Charges an event that goes to several groups to the delivery budget of this turn. */
   #countGroups({ topic, won }: ArrivedEvent): void {
     const isOfTenant = findBusTenant(topic) !== undefined;
-    // The senders of a tenant wait for this acknowledgement.
+    // The tenant's publishers are throttled until this event is acknowledged.
     if (isOfTenant) this.#ackNow = true;
     else if (won.length < countedGroupsMin) return;
     this.#deliveries.spend(won.length * (isOfTenant ? laneDeliveryWeight : 1));
@@ -259,7 +307,7 @@ export class InLane {
     const reader = new ByteReader(bytes, start, end);
     const number = reader.varint();
     if (kind === recordKind.topic) {
-      // Events that use a refused topic are skipped when they arrive.
+      // Events that use a rejected topic are skipped when they arrive.
       if (!this.#topic(number, reader.text(topicLengthMax * 3), reader.ok)) this.#host.onSkipped();
       return true;
     }
@@ -275,7 +323,7 @@ export class InLane {
 
   #missing(range: MissingRange | undefined): void {
     if (range === undefined) return;
-    // Like handlers, the listeners of a gap must not get the stores of the connection.
+    // Like handlers, gap listeners must not inherit the `AsyncLocalStorage` stores of the connection.
     createEmptyContext().runInAsyncScope(this.#tellGap, undefined, range);
   }
 
@@ -289,7 +337,7 @@ export class InLane {
 
   #definition(index: number, reader: ByteReader): boolean {
     const { decoder } = this.#vocabulary;
-    // Another lane or an earlier connection may have brought this definition.
+    // The definition may already have arrived on another lane or an earlier connection.
     if (index < decoder.definitionCount || this.#vocabulary.isBroken) return reader.ok;
     if (index !== decoder.definitionCount || !reader.ok) return false;
     if (!decoder.define(reader.rest())) {
@@ -328,7 +376,8 @@ export class InLane {
     if (event.won.length > 1) this.#countGroups(event);
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
-    // A connection keeps the stores of the request that has opened it, and `enterWith` in a handler must not reach the next event.
+    // Run in an empty async context: the connection carries the stores of the request that opened it, and `enterWith`
+    // in a handler must not leak into the next event.
     const done = createEmptyContext().runInAsyncScope(this.#host.onEvent, undefined, event);
     if (confirm === 2) this.#reportLater(number, done);
     else if (done === handledCode.refused || done === handledCode.partial) this.#reportGroupLoss(number, done);
@@ -344,11 +393,14 @@ export class InLane {
     this.#host.onSkipped();
     this.#missing({ from: number, to: number });
     this.#ackNow = true;
-    // It is unknown whether the sender waits for the handlers. If it does not, it ignores the result.
+    // Report a failure in case the sender waits for the handlers. If it does not, it ignores the result.
     this.#reportLater(number, handledCode.failed);
   }
 
-  /** A group lost this event because its chosen member is gone. The publisher is told even without a confirmation. */
+  /**
+   * Reports that a group lost the event because its chosen member is gone, even if the publisher requested no
+   * confirmation.
+   */
   #reportGroupLoss(number: number, code: number): void {
     this.#ackNow = true;
     this.#reportLater(number, code);
@@ -369,7 +421,10 @@ export class InLane {
     });
   }
 
-  /** Most handlers are done within the turn, so their results travel in one item with the acknowledgement. */
+  /**
+   * Buffers a handler result until the end of the turn. Most handlers finish within the turn, so their results share a
+   * frame with the acknowledgement.
+   */
   readonly #report = (number: number, code: number): void => {
     writeReport(this.#results, number, code);
     if (this.#results.length >= resultsBytes) this.#sendResults();
@@ -406,7 +461,7 @@ export class InLane {
     if (!this.#isOpen || this.#isAckWaiting) return;
     const number = this.window.takeAck();
     if (number === undefined) return;
-    // Results first: an event that a group lost does not count as delivered.
+    // Results go first, so that the acknowledgement does not confirm an event that a group lost.
     this.#answer((frame) => {
       this.#writeResults(frame);
       writeNumberRecord(frame, recordKind.ack, number);
@@ -414,7 +469,8 @@ export class InLane {
   }
 
   /**
-   * Sends answers in order as credit allows. The sender waits for the first one, and confirmations wait for the others.
+   * Queues a response frame, and sends queued frames in order as credit allows. Drops the frame if the lane is closed
+   * or the queue is full.
    */
   #answer(write: (frame: ByteWriter) => void): void {
     if (!this.#isOpen || this.#waiting.length >= answersMax) {
@@ -438,7 +494,6 @@ export class InLane {
   }
 }
 
-/** What a lane needs to start. */
 export interface InLaneSetup {
   readonly key: string;
   readonly window: ReceiveWindow;
@@ -447,29 +502,41 @@ export interface InLaneSetup {
   readonly vocabulary: PeerVocabulary;
 }
 
-/** Deliveries to groups in one turn. Further events wait here and not in the link, so calls, the registry and the copies of streams pass them. */
+/**
+ * Maximum group deliveries of a lane per turn of the event loop. Further events are deferred in the lane rather than in
+ * the link, so that calls, registry traffic and stream replication can overtake them.
+ */
 export const laneTurnDeliveriesMax = 1000;
 
-/** Without a tenant, events for fewer groups do not count, because the limits of the link keep their turns short. */
+/**
+ * Minimum number of groups for which an event without a tenant counts against the budget. For fewer groups, the limits
+ * of the link already keep turns short.
+ */
 const countedGroupsMin = 16;
 
-/** A shorter value is decoded in one step, by the fastest way. */
+/**
+ * Size from which a frame is deferred and a value is decoded in time slices. Smaller values take the faster synchronous
+ * path.
+ */
 const longValueBytes = 262_144;
 
-/** An acknowledgement is due after this many bytes too, so that the sender can use their memory again soon. */
+/** Unacknowledged bytes that trigger an acknowledgement, so that the sender can reuse their memory soon. */
 const ackBytesMax = 524_288;
 
-/** Most answers that wait for credit. Beyond that, confirmations end by their deadline. */
+/** Maximum response frames that wait for credit. Further ones are dropped, and their confirmations time out. */
 const answersMax = 1024;
 
-/** Most bytes of results in one answer. */
+/** Size at which buffered handler results are sent without waiting for the end of the turn. */
 const resultsBytes = 1024;
 
 const noGroups: readonly string[] = [];
 
 const writer = new ByteWriter(64);
 
-/** Numbered topics were checked when they got their number. */
+/**
+ * True if the event carries its topic as a string that must be validated. A topic with an id was validated when it was
+ * defined.
+ */
 function isSpelledOut(head: EventHead): boolean {
   return head.topicId === 0 && !head.broadcast;
 }

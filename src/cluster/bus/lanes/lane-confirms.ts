@@ -3,16 +3,17 @@ import type { ConfirmOutcome, ConfirmListener, EventCopy } from '../outlet.js';
 import { PendingConfirms } from './pending-confirms.js';
 
 /**
- * The open confirmations of one lane. Each is settled exactly once, or forgotten when nobody waits for it any more.
- * Numbers only grow, so the confirmations of each level are sorted.
+ * The pending confirmations of one outgoing lane, by level. Each is settled exactly once, or dropped when its publisher
+ * stops waiting. Sequence numbers only grow, so each level stays sorted.
  */
 export class LaneConfirms {
   readonly #node: string;
   readonly #written = new PendingConfirms();
   readonly #delivered = new PendingConfirms();
   readonly #handled = new PendingConfirms();
+  /** The recipient shared by all events that are not addressed to a group. */
   readonly #plainCopy: EventCopy;
-  /** The last number reported as refused. */
+  /** Highest sequence number already reported as refused. Prevents duplicate reports after a reconnect. */
   #refusedTo = 0;
 
   constructor(node: string) {
@@ -29,7 +30,7 @@ export class LaneConfirms {
     return this.size >= confirmsMax;
   }
 
-  /** An event was accepted as `number`. */
+  /** Registers the confirmation of an event that was accepted with sequence number `number`. */
   add(number: number, confirming: ConfirmListener, won: readonly string[] | undefined): void {
     const pending = this.#levelOf(confirming);
     const owed = { number, copy: this.#copy(won), confirming };
@@ -37,33 +38,34 @@ export class LaneConfirms {
     confirming.whenOver(() => void pending.end(owed));
   }
 
-  /** An event was refused after all. */
+  /** Settles as `unsent` the confirmation of an event that a new window did not accept. */
   refuse(confirming: ConfirmListener, won: readonly string[] | undefined): void {
     confirming.settle(this.#copy(won), 'unsent');
   }
 
-  /** The peer has received everything up to `number`. */
+  /** Handles the peer's acknowledgement of all events up to `number`. */
   delivered(number: number): void {
     settle(this.#written, number, 'confirmed');
     settle(this.#delivered, number, 'confirmed');
   }
 
-  /** The operating system has accepted everything up to `number`. */
+  /** Confirms the level `written` for all events up to `number`, which the operating system has accepted. */
   written(number: number): void {
     settle(this.#written, number, 'confirmed');
   }
 
-  /** True when somebody waits until events up to `number` are written. */
+  /** True if a confirmation of level `written` is pending for an event up to `number`. */
   awaitsWritten(number: number): boolean {
     const first = this.#written.first();
     return first !== undefined && first.number <= number;
   }
 
   /**
-   * The peer reported the result of one event. Returns true when a group lost the event and nobody here waits for it.
+   * Handles the peer's result for one event. Returns true if a group lost the event and no confirmation reports that,
+   * so the caller must.
    */
   handled(number: number, code: number): boolean {
-    // A refused event counts as not delivered either. Its report comes before the acknowledgement.
+    // A refusal fails a confirmation of any level. It arrives before the acknowledgement that would confirm it.
     const pending = code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#handled;
     const owed = pending?.find(number);
     if (owed !== undefined) {
@@ -71,18 +73,21 @@ export class LaneConfirms {
       return false;
     }
     if (code !== handledCode.refused && code !== handledCode.partial) return false;
-    // Refusals arrive in order of their numbers, and again after a reconnect.
+    // Refusals arrive in sequence order, and are repeated after a reconnect.
     const isNew = number > this.#refusedTo;
     if (isNew) this.#refusedTo = number;
     return isNew;
   }
 
-  /** Everything sent up to `number` is given up. */
+  /** Settles all confirmations up to `number` as `link-lost`. */
   lost(number: number): void {
     for (const pending of this.#levels()) settle(pending, number, 'link-lost');
   }
 
-  /** The window has ended. With `isKept`, events that were never sent are accepted again, with their confirmations. */
+  /**
+   * Settles all confirmations because the window has ended. With `isKept`, those of never-sent events are only removed,
+   * because the next window registers them again.
+   */
   end(neverSent: ReadonlySet<ConfirmListener | undefined>, isKept: boolean): void {
     const all = this.#levels().flatMap((pending) => pending.takeAll());
     this.#refusedTo = 0;
@@ -106,10 +111,10 @@ export class LaneConfirms {
   }
 }
 
-/** Most open confirmations of one lane; each ends by its deadline at the latest. */
+/** Maximum pending confirmations per lane. Each ends by its deadline at the latest. */
 const confirmsMax = 65_536;
 
-/** Settles all up to `number`. Confirmations added meanwhile have larger numbers. */
+/** Settles all confirmations up to `number`. Any that listeners add meanwhile have larger numbers. */
 function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {
   for (let owed = pending.first(); owed !== undefined && owed.number <= number; owed = pending.first()) {
     pending.end(owed)?.settle(owed.copy, outcome);

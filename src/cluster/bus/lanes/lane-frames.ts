@@ -6,19 +6,19 @@ import type { Stream } from '../../link/api.js';
 import { type OutEvent, writeWonHead } from './out-event.js';
 
 /**
- * Writes the waiting events of a lane as frames. Remembers which topics and definitions the current connection has
- * carried.
+ * Encodes the unsent events of a lane into frames. Tracks which topics and codec definitions were already sent on the
+ * current connection.
  */
 export class LaneFrames {
   readonly #window: SendWindow<OutEvent>;
   readonly #batchMax: number;
   readonly #onResent: (event: OutEvent) => void;
   #definitionsSent = 0;
-  /** One bit for each number of a topic. A set would cost each event a search. */
+  /** Bitmap of the topic ids sent on this connection, 16 per element. A `Set` would cost a lookup for each event. */
   #topicsSent: number[] = [];
   /** The wire version of the current link. */
   wireVersion: number = wireVersionMin;
-  /** The last number that this connection mentioned, in an event or a `base` record. */
+  /** Last sequence number that the peer learned of on this connection, from an event or a `base` record. */
   toldTo = 0;
 
   constructor(window: SendWindow<OutEvent>, batchMax: number, onResent: (event: OutEvent) => void) {
@@ -27,22 +27,23 @@ export class LaneFrames {
     this.#onResent = onResent;
   }
 
-  /** A new connection has carried no definitions and no topics. */
+  /** Resets the sent definitions and topics for a new connection. */
   forget(): void {
     this.#definitionsSent = 0;
     this.#topicsSent = [];
   }
 
-  /** Sends one frame with waiting events; false when there is nothing to send. */
+  /** Sends one frame of unsent events. Returns false if there is nothing to send. */
   writeEvents(stream: Stream): boolean {
     if (!this.#fill()) return false;
     if (frameRun.length > keptBytesMax && stream.nextJoined !== undefined) {
-      // A copy for each peer would hold the event loop.
+      // Send a large event by reference: copying it for each peer would block the event loop.
       stream.nextJoined(frameWriter.take(), frameRun.take());
       return true;
     }
     frameRun.write();
-    // The last events were dropped. Without another event the receiver would not notice.
+    // The last events were dropped. Send a `base` record, or the receiver would not notice the gap before the next
+    // event.
     if (this.#window.peek() === undefined && this.toldTo < this.#window.last) {
       writeNumberRecord(frameWriter, recordKind.base, this.#window.last + 1);
       this.toldTo = this.#window.last;
@@ -51,14 +52,17 @@ export class LaneFrames {
     return true;
   }
 
-  /** Sends the final number. */
+  /** Sends the `final` record with the last sequence number. */
   writeFinal(stream: Stream): void {
     beginFrame(frameWriter, this.wireVersion);
     writeNumberRecord(frameWriter, recordKind.final, this.#window.last);
     sendFrame(stream, frameWriter);
   }
 
-  /** The last records stay in the run. */
+  /**
+   * Builds the next frame, leaving its last records in `frameRun` for the caller. Returns false if there is nothing to
+   * send.
+   */
   #fill(): boolean {
     const window = this.#window;
     let event = window.peek();
@@ -88,7 +92,8 @@ export class LaneFrames {
       frameRun.write();
       writeWonHead(frameWriter, event, event.won);
       frameRun.add(event.bytes, event.bodyStart, event.end);
-      // Nothing may come between the head and the body. A long event is the last one of its frame.
+      // Flush now, so that no other record comes between the head and the body. A large event may stay in the run,
+      // because it ends its frame.
       if (frameRun.length <= keptBytesMax) frameRun.write();
     }
     if (event.rest !== undefined) frameRun.add(event.rest, 0, event.rest.length);
@@ -100,8 +105,8 @@ export class LaneFrames {
   }
 
   /**
-   * Writes definitions and topics that the event needs and this connection has not carried. They may come before events
-   * that still wait in the run; that is harmless.
+   * Writes the definitions and the topic that the event needs and this connection has not sent yet. They may overtake
+   * earlier events that are still in `frameRun`, which is harmless.
    */
   #introduce(event: OutEvent): void {
     while (this.#definitionsSent < event.definitions) {
@@ -123,7 +128,9 @@ export class LaneFrames {
   }
 }
 
-/** Joins records that are neighbours in memory, as those of one turn are, so that one copy writes them all. */
+/**
+ * Coalesces records that are adjacent in memory, as those of one turn are, so that they are written with a single copy.
+ */
 class RecordRun {
   readonly #target: ByteWriter;
   #bytes: Uint8Array = emptyBytes;
@@ -134,7 +141,7 @@ class RecordRun {
     this.#target = target;
   }
 
-  /** Adds a record. A record that is not a neighbour of the last one writes the collected ones first. */
+  /** Adds a record. If it is not adjacent to the previous one, the collected records are written first. */
   add(bytes: Uint8Array, start: number, end: number): void {
     if (start !== this.#end || bytes !== this.#bytes) {
       this.write();
@@ -148,13 +155,13 @@ class RecordRun {
     return this.#end - this.#start;
   }
 
-  /** Writes the collected records. */
+  /** Writes the collected records to the target, and empties the run. */
   write(): void {
     if (this.#end > this.#start) this.#target.range(this.#bytes, this.#start, this.#end);
     this.#clear();
   }
 
-  /** Returns the collected records without a copy, and does not write them. */
+  /** Removes the collected records and returns a view of them, without writing or copying. */
   take(): Uint8Array {
     const records = this.#bytes.subarray(this.#start, this.#end);
     this.#clear();
@@ -168,20 +175,23 @@ class RecordRun {
   }
 }
 
-/** Sends the writer's content as one item. The writer can be used again afterwards. */
+/** Sends the writer's content as one stream item. The writer can be reused afterwards. */
 function sendFrame(stream: Stream, writer: ByteWriter): void {
-  // The link would copy a long frame, and the writer would keep its memory for ever.
+  // Hand over the buffer of a large frame. Otherwise the link would copy it, and the writer would retain the memory
+  // forever.
   if (writer.length > keptBytesMax) stream.next(emptyBytes, writer.release(writerBytes));
   else if (stream.nextLent === undefined) stream.next(emptyBytes, writer.take());
   else stream.nextLent(writer.view());
 }
 
-/** A frame is closed at this size. Longer items would be sent by reference and in fragments, with a write for each. */
+/** Size at which a frame is closed. Larger items would be sent by reference and in fragments, with one write each. */
 const frameBytesTarget = 16_000;
 
 const writerBytes = 65_536;
 
-/** All lanes share these writers, because frames are built one at a time and sent or copied at once. */
+/**
+ * Scratch writers shared by all lanes. This is safe because each frame is built and then sent or copied synchronously.
+ */
 const frameWriter = new ByteWriter(writerBytes);
 const frameRun = new RecordRun(frameWriter);
 const bodyWriter = new ByteWriter(256);

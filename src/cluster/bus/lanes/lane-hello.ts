@@ -6,7 +6,7 @@ export interface LaneHello {
   /** Empty for the shared lane, otherwise the key of the subscription. */
   readonly key: string;
   readonly windowId: number;
-  /** True when the sender has sent in this window before, on another connection. */
+  /** True if the sender has already sent events of this window on an earlier connection. */
   readonly hasSent: boolean;
 }
 
@@ -27,6 +27,6 @@ export function readHello(metadata: Uint8Array): LaneHello | undefined {
   const windowId = reader.varint();
   const key = reader.text(32);
   if (!reader.ok || version < wireVersionMin) return undefined;
-  // Older builds leave this byte out.
+  // Older releases omit the `hasSent` byte.
   return { key, windowId, hasSent: reader.remaining > 0 && reader.u8() === 1 };
 }

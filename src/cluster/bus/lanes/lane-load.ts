@@ -4,10 +4,16 @@ import { findBusTenant } from '../../../base/tenant-names.js';
 import type { Link } from '../../link/api.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
 
-/** Says in hello that a node acknowledges a tenant's event for several groups at once. Others take up to 100 ms, so they need a longer backlog. */
+/**
+ * Capability of a node that immediately acknowledges a tenant's event for several groups. Nodes without it take up to
+ * 100 ms, so more events must be allowed in flight to them.
+ */
 export const groupAcksCapability = 'group-acks-1';
 
-/** A tenant's delivery on a lane counts as this many, because the events of other tenants wait behind it. */
+/**
+ * Weight of a tenant's delivery on a lane, relative to an ordinary one. It is higher because the events of other
+ * tenants wait behind it.
+ */
 export const laneDeliveryWeight = 4;
 
 interface LoadedEvent {
@@ -15,10 +21,13 @@ interface LoadedEvent {
   readonly end: () => void;
 }
 
-/** Counts the unacknowledged events of a lane for their tenants. It holds no event back, because a full window would then drop a burst sooner. */
+/**
+ * Charges the unacknowledged multi-group events of a lane to their tenants, for fair scheduling. It never delays an
+ * event, because the window would then fill sooner and drop part of a burst.
+ */
 export class LaneLoad {
   readonly #clock: Clock;
-  /** The window of the lane limits it. */
+  /** Charged events in sequence order. The lane's window is what bounds this queue in practice. */
   readonly #events = new BoundedQueue<LoadedEvent>(2 ** 30);
 
   constructor(clock: Clock) {
@@ -32,7 +41,10 @@ export class LaneLoad {
     this.#events.push({ number, end: tenantTurnsOf(this.#clock).countRemote(tenant, groups * weight) });
   }
 
-  /** The events up to this number are acknowledged, or were on a connection that has ended. */
+  /**
+   * Releases the charge of all events up to `number`, which are acknowledged or were sent on a connection that has
+   * ended.
+   */
   settle(number: number): void {
     for (let first = this.#events.peek(); first && first.number <= number; first = this.#events.peek()) {
       this.#events.shift();

@@ -3,30 +3,31 @@ import type { PayloadView } from '../../../base/payload-view.js';
 import { readFrame, type RecordEffects } from '../machine/bus-frame.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
 
-/** What a lane does with the events of its current connection. */
+/** Callbacks through which an outgoing lane observes its current channel. */
 export interface LaneStreamOwner {
-  /** One record from the peer. Returns false if it is malformed. */
+  /** Handles one record from the peer. Returns false if it is malformed. */
   onRecord(kind: number, reader: ByteReader): boolean;
   onMalformed(): void;
   onCredit(): void;
-  /** The peer has received everything up to the final number. */
+  /** The peer has received everything up to the `final` record. */
   onFinished(): void;
-  /** The channel ended early. `fault` is there if the link or the peer ended it with an error. */
+  /** The channel ended early. `fault` is set if the link or the peer ended it with an error. */
   onLost(fault?: StreamFault): void;
 }
 
 /**
- * One connection of an outgoing lane. A lane replaces it after each interruption and calls `release` first: from then on
- * nothing that the old channel reports reaches the lane.
+ * The RSocket channel of an outgoing lane on one connection. After an interruption the lane calls `release` and creates
+ * a new one, so that late callbacks of the old channel do not reach it.
  */
 export class LaneStream implements StreamSink, RecordEffects {
   readonly wireVersion: number;
   /** The open channel; `undefined` if the link refused it. */
   readonly channel: Stream | undefined;
-  /** True when the peer has said how far it got: events may be sent. */
+  /** True once the peer's `resume` record has arrived, so that events may be sent. */
   isReady = false;
   isFinalSent = false;
   #owner: LaneStreamOwner | undefined;
+  /** Response frames received since credit was last granted. */
   #taken = 0;
 
   constructor(owner: LaneStreamOwner, link: Link, metadata: Uint8Array) {
@@ -39,7 +40,7 @@ export class LaneStream implements StreamSink, RecordEffects {
     this.channel = typeof opened === 'string' ? undefined : opened;
   }
 
-  /** Stops reporting to the lane. */
+  /** Stops forwarding callbacks to the lane. */
   release(): void {
     this.#owner = undefined;
     this.isReady = false;
@@ -77,9 +78,9 @@ export class LaneStream implements StreamSink, RecordEffects {
   }
 
   unknown(): void {
-    // Later builds may send more kinds of records.
+    // Newer releases may send additional kinds of records.
   }
 }
 
-/** Answers that the peer may send before it gets new credit: acknowledgements are small and few. */
+/** Response frames that the peer may send before it needs new credit. Acknowledgements are small and infrequent. */
 const answerItems = 1024;

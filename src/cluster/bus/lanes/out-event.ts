@@ -4,33 +4,39 @@ import type { LaneEncoder } from '../../../io/codec/api.js';
 import type { ConfirmListener, Outgoing } from '../outlet.js';
 import type { BodyChunk } from './body-slab.js';
 
-/** One event for one lane. All lanes share the bytes of its record, from `start` to `end`. */
+/**
+ * An encoded event queued on one lane. Its record is `bytes` from `start` to `end`, and all lanes share these bytes.
+ */
 export interface OutEvent {
-  /** `bytes` stay as they are only while this is held. */
+  /** The reference-counted memory behind `bytes`. It may be reused once nobody holds it. */
   readonly chunk: BodyChunk;
   readonly bytes: Uint8Array;
   readonly start: number;
-  /** Where the body begins, behind kind and length. */
+  /** Offset of the record body, after the kind and the length. */
   readonly bodyStart: number;
   readonly end: number;
-  /** The record goes on here, with a long value that was encoded already. */
+  /** Continuation of the record after `end`: a large value that was already encoded. */
   readonly rest: Uint8Array | undefined;
   readonly topic: string;
-  /** 0: the body contains the topic as text. */
+  /** Id of the topic, or 0 if the body contains the topic as a string. */
   readonly topicId: number;
   /** The encoder whose definitions the value needs. */
   readonly encoder: LaneEncoder;
-  /** How many definitions the value needs. */
+  /** Number of the encoder's definitions that the peer must have to decode the value. */
   readonly definitions: number;
-  /** The same event for peers with an older build, if there are any. */
+  /** Encoding of the same event for peers with an older release, if there are any. */
   readonly basic: OutEvent | undefined;
-  /** Groups that the receiving node was chosen for. */
+  /** Groups for which the publisher chose the receiving node. */
   readonly won: readonly string[] | undefined;
   readonly confirm: ConfirmListener | undefined;
+  /**
+   * If set, the lane does not schedule a flush but passes a function that does, so that the event can be batched with
+   * later ones.
+   */
   readonly later: Outgoing['later'];
 }
 
-/** Begins the record that has the chosen groups before the body of the event. The body MUST follow. */
+/** Writes the start of a `won` record: kind, length and the chosen groups. The body of the event MUST follow. */
 export function writeWonHead(frame: ByteWriter, event: OutEvent, won: readonly string[]): void {
   bodyWriter.reset();
   bodyWriter.varint(won.length);
@@ -40,5 +46,5 @@ export function writeWonHead(frame: ByteWriter, event: OutEvent, won: readonly s
   frame.bytes(bodyWriter.view());
 }
 
-/** Shared by all calls. */
+/** Scratch writer shared by all calls. */
 const bodyWriter = new ByteWriter(256);

@@ -13,14 +13,14 @@ import type { OutEvent } from './out-event.js';
 import { StuckWatch } from './stuck-watch.js';
 import { WrittenWatch } from './written-watch.js';
 
-/** What a lane needs from its owner. */
+/** Services and callbacks that the bus provides to its outgoing lanes. */
 export interface OutLaneHost {
   readonly clock: Clock;
-  /** Events that may or may not have arrived. */
+  /** Reports sent events that may or may not have arrived. */
   onUnknown(lane: OutLane, range: NumberRange): void;
-  /** Accepted events that were certainly never sent. */
+  /** Reports accepted events that were certainly never sent. */
   onUnsent(lane: OutLane, count: number): void;
-  /** An event arrived, but the group that it was for has no member there any more. */
+  /** An event arrived, but its group no longer has a member on the peer. */
   onRefused(lane: OutLane): void;
   /** The peer sent a malformed frame. */
   onMalformed(lane: OutLane): void;
@@ -28,30 +28,41 @@ export interface OutLaneHost {
   onCapacity(lane: OutLane): void;
 }
 
-/** Options of a lane. */
 export interface OutLaneOptions {
   readonly node: string;
   readonly epoch: number;
   /** Empty for the shared lane, otherwise the key of the subscription. */
   readonly key: string;
   readonly window: SendWindowLimits;
-  /** Most events in one frame. */
+  /** Maximum events per frame. */
   readonly batchMax: number;
+  /** Generates the id of a new send window. */
   readonly windowId: () => number;
 }
 
 /**
- * The life of a lane:
+ * The lifecycle of an outgoing lane:
  * - `open`: accepts events.
- * - `closing`: accepts nothing more and sends the final number after the waiting events.
- * - `finished`: the peer has everything.
- * - `retired`: its subscription has ended; it only waits for answers to what it has sent.
+ * - `closing`: accepts no more events, and sends the `final` record after the queued ones.
+ * - `finished`: the peer has received everything.
+ * - `retired`: its subscription has ended. It only waits for responses to the events already sent.
  */
 type LanePhase = 'open' | 'closing' | 'finished' | 'retired';
 
 /**
- * Sends events to one peer. Events accepted in one turn of the event loop leave together at its end, in few frames. The
- * lane outlives connections: on each new one the peer first says how far it got.
+ * Sends events to one peer over an RSocket channel. The bus has one shared lane to each peer, and one for each of the
+ * peer's `block` subscriptions. Events accepted in one turn of the event loop are batched into frames at its end.
+ *
+ * The lane outlives connections. `attach` opens a channel on the new link, the peer responds with the last sequence
+ * number it received (`resume`), and the lane resends from there. If the peer no longer knows the window, the lane
+ * starts a new one with only the never-sent events. See `LanePhase` for how a lane ends.
+ *
+ * Invariants:
+ * - No event is sent on a channel before its `resume` record has arrived.
+ * - An event is never delivered twice. If its fate is uncertain, it is reported through `onUnknown` instead of being
+ *   resent.
+ * - An event dropped by a full window still consumes a sequence number, so the receiver sees a gap.
+ * - Each event in the window holds a reference to its memory chunk.
  */
 export class OutLane implements LaneStreamOwner {
   readonly node: string;
@@ -66,13 +77,18 @@ export class OutLane implements LaneStreamOwner {
   readonly #written: WrittenWatch;
   readonly #stuck = new StuckWatch();
   #phase: LanePhase = 'open';
+  /** Identifies the window to the peer. Changes whenever sequence numbers restart. */
   #windowId: number;
   #link: Link | undefined;
+  /** The channel on `#link`. Undefined while there is no link, or while waiting to reopen. */
   #stream: LaneStream | undefined;
-  /** False for a peer that never answered: it needs no final number. */
+  /** True once the peer has responded on any connection. A peer that never did needs no `final` record. */
   #wasReady = false;
+  /** True while a flush is scheduled for the end of the turn. */
   #isFlushing = false;
+  /** True if `hasCapacity` returned false and `onCapacity` has not been called since. */
   #wasFull = false;
+  /** The shared memory chunk that was last charged to the window. */
   #chunk: Uint8Array | undefined;
   /** Bytes accepted since frames were last written. */
   #unsentBytes = 0;
@@ -102,27 +118,33 @@ export class OutLane implements LaneStreamOwner {
     return this.#window.heldBytes;
   }
 
-  /** False while many events wait, so that a lossless source should pause. */
+  /**
+   * False while unsent events fill half of the window, so that a lossless source should pause. `onCapacity` signals
+   * when to continue.
+   */
   get hasCapacity(): boolean {
     const capacity = this.#window.unsentCount < this.#options.window.eventsMax / 2;
     if (!capacity) this.#wasFull = true;
     return capacity;
   }
 
-  /** True when every accepted event is acknowledged, and so is the final number if there is one. */
+  /** True when every accepted event is acknowledged, and so is the `final` record if one is due. */
   get isSettled(): boolean {
     return this.#window.inFlight === 0 && (this.#phase !== 'closing' || !this.#wasReady);
   }
 
   /**
-   * False while as many events are on their way as the window can hold, because more could not be sent again after a lost
+   * True if another event may be sent. With more in flight than the window holds, some could not be resent after a lost
    * link. Events lost with an earlier connection do not count.
    */
   #mayBeHeld(): boolean {
     return this.#frames.toldTo - this.#window.acked < Math.max(this.#options.window.eventsMax, unansweredMin);
   }
 
-  /** Accepts an event; false when too many wait. Its number is then used up, so that the receiver notices the gap. */
+  /**
+   * Queues an event. Returns false if the lane is closed or full. A full window still consumes a sequence number, so
+   * that the receiver notices the gap.
+   */
   accept(event: OutEvent): boolean {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
     const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
@@ -137,12 +159,15 @@ export class OutLane implements LaneStreamOwner {
     if (event.won !== undefined) this.#load.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
-    // In a long turn, the link can send and the peer can read while this side continues.
+    // Write early in a long turn, so that the link can send and the peer can read while this side keeps publishing.
     if (this.#unsentBytes >= eagerBytes && this.#stream?.isReady === true) this.#writeFrames();
     return true;
   }
 
-  /** Events share chunks of memory; the first event in a chunk counts all of it. A long chunk has only one event. */
+  /**
+   * Memory to charge to the window for an event. Events share chunks, and the first event in a chunk is charged for all
+   * of it. A large chunk has only one event.
+   */
   #bytesOf({ bytes, rest }: OutEvent): number {
     if (rest !== undefined) return entryBytes + bytes.length + rest.length;
     if (bytes === this.#chunk) return entryBytes;
@@ -150,7 +175,7 @@ export class OutLane implements LaneStreamOwner {
     return entryBytes + bytes.length;
   }
 
-  /** A link is up: opens the lane on it. */
+  /** Opens the lane on a link that has come up. */
   attach(link: Link): void {
     if (this.#link === link || this.#phase === 'finished') return;
     this.detach();
@@ -158,34 +183,34 @@ export class OutLane implements LaneStreamOwner {
     this.#open(link);
   }
 
-  /** The link is down; unacknowledged events wait for the next one. */
+  /** Detaches from a link that has gone down. Unacknowledged events wait for the next link. */
   detach(): void {
     this.#link = undefined;
     this.#releaseStream();
     this.#written.end();
   }
 
-  /** Accepts nothing more, and sends the final number after everything that waits. */
+  /** Stops accepting events, and sends the `final` record after the queued ones. */
   sayFinal(): void {
     if (this.#phase === 'open') this.#phase = 'closing';
     this.#flush();
   }
 
-  /** The peer is gone, or has a newer epoch: reports what it did not acknowledge. */
+  /** Ends the window because the peer is gone or has restarted, and reports the unacknowledged events. */
   end(): void {
     this.detach();
     this.#abandon();
   }
 
-  /** Ends the channel gracefully, and reports what is not acknowledged. */
+  /** Completes the channel gracefully, and reports the unacknowledged events. */
   close(): void {
     this.#stream?.channel?.complete();
     this.end();
   }
 
   /**
-   * The subscription of this lane has ended. Accepts nothing more, but waits until the peer has answered what was sent,
-   * because another member of the group may have to get a refused event. Ends with the connection, or after `retireMs`.
+   * Stops accepting events because the lane's subscription has ended. Still waits for responses to sent events, because
+   * a refused event may have to go to another member of the group. Ends with the channel, or after `retireMs`.
    */
   retire(): void {
     const stream = this.#stream;
@@ -256,18 +281,23 @@ export class OutLane implements LaneStreamOwner {
     else this.#stream = stream;
   }
 
-  /** A peer that is still starting refuses the lane, so try again. */
+  /** Schedules another attempt to open the channel. A peer that is still starting refuses it. */
   #reopenLater(link: Link): void {
     this.#host.clock.setTimer(after(this.#host.clock.now(), reopenMs), () => {
       if (this.#link === link && this.#stream === undefined && link.up) this.#open(link);
     });
   }
 
+  /**
+   * Handles the peer's `resume` record. `known` says whether the peer still has this window, and `received` is its last
+   * sequence number.
+   */
   #resume(known: boolean, received: number): void {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
     this.#frames.forget();
-    // The window may have forgotten some of them, and those are acknowledged only with a later event.
+    // Release the charge of all sent events now. Some may have been evicted, and those are acknowledged only with a
+    // later event.
     this.#load.settle(this.#window.sent);
     if (known) {
       const unknown = this.#window.resume(received);
@@ -276,7 +306,8 @@ export class OutLane implements LaneStreamOwner {
       if (this.#stuck.isStuckAt(received)) this.#giveUp();
       this.#frames.toldTo = received;
     } else if (this.#window.sent > 0) {
-      // The peer has forgotten this window. Events that it may have received must not arrive a second time.
+      // The peer no longer knows this window. Start a new one, so that events it may have received are not delivered
+      // twice.
       this.#renew();
       return;
     } else {
@@ -287,12 +318,14 @@ export class OutLane implements LaneStreamOwner {
     this.#flushLater();
   }
 
+  /** Discards the sent but unacknowledged events of a stuck lane, and reports them as unknown. */
   #giveUp(): void {
     const range = this.#window.giveUpSent();
     this.#confirms.lost(this.#window.sent);
     if (range !== undefined) this.#host.onUnknown(this, range);
   }
 
+  /** Starts a new window on a new channel, carrying over the events that were never sent. */
   #renew(): void {
     const link = this.#link;
     this.#stream?.channel?.complete();
@@ -302,13 +335,16 @@ export class OutLane implements LaneStreamOwner {
       refused += 1;
       if (event.confirm !== undefined) this.#confirms.refuse(event.confirm, event.won);
     }
-    // A closing lane accepts nothing, not even the events that it held.
+    // A closing lane accepts no events, not even those carried over from its previous window.
     if (refused > 0) this.#host.onUnsent(this, refused);
     this.#windowId = this.#options.windowId();
     if (link !== undefined) this.#open(link);
   }
 
-  /** Reports what is not acknowledged. With `kept`, unsent events and their confirmations stay for another window. */
+  /**
+   * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `kept`, they are neither
+   * reported nor settled, so that the next window can take them.
+   */
   #abandon(kept = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
     this.#load.settle(Infinity);
@@ -338,7 +374,9 @@ export class OutLane implements LaneStreamOwner {
     this.#flush();
   };
 
-  /** Calls no listener, so `accept` may use it inside a publish. */
+  /**
+   * Writes as many frames as credit and the window allow. Calls no listener, so `accept` may use it during a publish.
+   */
   #writeFrames(): void {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
@@ -371,16 +409,21 @@ function releaseChunk(event: OutEvent): void {
   event.chunk.release();
 }
 
-/** This many events may always be on their way: the peer acknowledges a quarter of them at a time. */
+/**
+ * Number of unacknowledged events that may always be in flight, however small the window. The peer acknowledges a
+ * quarter of them at a time.
+ */
 const unansweredMin = 4 * ackEventsMax;
 
-/** When this much waits, it is written at once: after two such frames the link starts to send within the turn. */
+/**
+ * Unsent bytes at which frames are written immediately. After two such frames, the link starts to send within the turn.
+ */
 const eagerBytes = 8300;
 
-/** Memory for an event besides its bytes. */
+/** Estimated memory overhead of a queued event, in addition to its encoded bytes. */
 const entryBytes = 64;
 
 const reopenMs = 200;
 
-/** How long a retired lane waits for answers. */
+/** How long a retired lane waits for responses. */
 const retireMs = 1000;

@@ -1,16 +1,17 @@
 import type { ConfirmListener, EventCopy } from '../outlet.js';
 
-/** An open confirmation. `confirming` is `undefined` once it is settled or nobody waits for it. */
+/** A pending confirmation. `confirming` becomes `undefined` once it is settled or its publisher stops waiting. */
 export interface Owed {
   readonly number: number;
+  /** The recipient of the event: its node, and the groups for which that node was chosen. */
   readonly copy: EventCopy;
   confirming: ConfirmListener | undefined;
 }
 
 /**
- * The open confirmations of one level, sorted by number. It uses one long-lived array: a `Map` replaces its tables as
- * it grows, and the old tables keep dead entries alive through several garbage collections. That cost a third of the
- * publisher's time.
+ * The pending confirmations of one level, sorted by sequence number. Uses one long-lived array instead of a `Map`: a
+ * `Map` replaces its tables as it grows, and the old tables keep dead entries alive through several garbage
+ * collections, which costs a third of the publisher's time.
  */
 export class PendingConfirms {
   readonly #items: Owed[] = [];
@@ -18,12 +19,14 @@ export class PendingConfirms {
   #head = 0;
   #size = 0;
 
-  /** Number of open confirmations. */
+  /** Number of pending confirmations. */
   get size(): number {
     return this.#size;
   }
 
-  /** Length of the array: a small multiple of `size`, apart from the first few hundred. */
+  /**
+   * Length of the backing array, for tests. Beyond the first few hundred entries, it stays a small multiple of `size`.
+   */
   get placesHeld(): number {
     return this.#items.length;
   }
@@ -35,7 +38,7 @@ export class PendingConfirms {
     this.#size += 1;
   }
 
-  /** The oldest open confirmation. */
+  /** The oldest pending confirmation. */
   first(): Owed | undefined {
     let owed = this.#items[this.#head];
     while (owed !== undefined && owed.confirming === undefined) {
@@ -45,7 +48,7 @@ export class PendingConfirms {
     return owed;
   }
 
-  /** The open confirmation with this number. */
+  /** Finds the pending confirmation with this sequence number, by binary search. */
   find(number: number): Owed | undefined {
     let low = this.#head;
     let high = this.#items.length - 1;
@@ -69,7 +72,7 @@ export class PendingConfirms {
     return confirming;
   }
 
-  /** Closes all. Returns their listeners and copies. */
+  /** Closes all confirmations. Returns their listeners and recipients. */
   takeAll(): readonly (readonly [ConfirmListener, EventCopy])[] {
     const taken: (readonly [ConfirmListener, EventCopy])[] = [];
     for (const owed of this.#items) {
@@ -81,7 +84,7 @@ export class PendingConfirms {
     return taken;
   }
 
-  /** Works in place, so that no old array is left behind. */
+  /** Removes closed entries in place, so that no old array is left behind. */
   #compact(): void {
     let kept = 0;
     for (let index = this.#head; index < this.#items.length; index += 1) {
@@ -95,5 +98,5 @@ export class PendingConfirms {
   }
 }
 
-/** Shorter arrays are not compacted. */
+/** Minimum array length for compaction. */
 const compactMin = 256;

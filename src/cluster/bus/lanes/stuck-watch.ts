@@ -1,20 +1,27 @@
 import type { StreamFault } from '../../link/api.js';
 
 /**
- * Notices a lane that makes no progress: the peer ended two connections in a row at the same place, with events on
- * their way. Those events are then given up, so that one event that the peer never accepts cannot block the others for
- * ever.
+ * Detects a lane that makes no progress: the peer aborted two channels in a row at the same sequence number, with
+ * events in flight. The lane then discards those events, so that one event that the peer never accepts cannot block the
+ * others forever.
  */
 export class StuckWatch {
+  /** Channels that the peer has aborted without progress in between. */
   #refusals = 0;
+  /** Sequence number at which the previous channel resumed. */
   #place = 0;
 
-  /** A connection ended before the peer had acknowledged everything. */
+  /**
+   * Records that a channel failed with unacknowledged events. Only errors from the peer and protocol violations count.
+   */
   ended(fault: StreamFault): void {
     if (fault.kind === 'remote' || fault.reason === 'protocol') this.#refusals += 1;
   }
 
-  /** The next connection continues after `received`. Returns true, once, when the sent events should be given up. */
+  /**
+   * Records that the next channel resumes after `received`. Returns true, once, when the sent events should be
+   * discarded.
+   */
   isStuckAt(received: number): boolean {
     if (received !== this.#place) this.#refusals = Math.min(this.#refusals, 1);
     this.#place = received;
@@ -24,5 +31,5 @@ export class StuckWatch {
   }
 }
 
-/** A single refusal may be an accident. */
+/** Aborted channels after which a lane counts as stuck. A single one may be a coincidence. */
 const refusalsMax = 2;

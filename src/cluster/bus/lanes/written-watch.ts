@@ -3,14 +3,15 @@ import type { Link } from '../../link/api.js';
 import type { LaneConfirms } from './lane-confirms.js';
 
 /**
- * Confirms the level `written`: the link's buffer was seen empty after the event was handed over. Usually that is at
- * the end of the turn. While the operating system accepts no data, it checks again every millisecond.
+ * Settles confirmations of level `written`. An event counts as written once the link's send buffer is seen empty after
+ * the event was passed to it, normally at the end of the turn. While the operating system accepts no data, the buffer
+ * is polled every millisecond.
  */
 export class WrittenWatch {
   readonly #clock: Clock;
   readonly #confirms: LaneConfirms;
   #link: Link | undefined;
-  /** Events up to this number were handed over. */
+  /** Highest sequence number passed to the link. */
   #sent = 0;
   #isLooking = false;
   #cancelTimer: CancelTimer | undefined;
@@ -20,7 +21,10 @@ export class WrittenWatch {
     this.#confirms = confirms;
   }
 
-  /** Everything up to `sent` has been handed to the link, in this turn or earlier. */
+  /**
+   * Records that all events up to `sent` have been passed to the link, and schedules a check if a confirmation waits
+   * for one.
+   */
   handedOver(link: Link, sent: number): void {
     this.#link = link;
     this.#sent = sent;
@@ -29,7 +33,7 @@ export class WrittenWatch {
     this.#clock.afterTurn(this.#look);
   }
 
-  /** The link is down. */
+  /** Stops polling because the link is down. */
   end(): void {
     this.#link = undefined;
     this.#cancelTimer?.();

@@ -2,7 +2,7 @@ import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../base/limits.js';
 
 /**
- * The format of a bus lane. Each item of the stream is one frame, and a frame contains records.
+ * The wire format of a bus lane. Each item of the stream is one frame, and a frame contains records.
  *
  *     frame  := version u8, record*
  *     record := kind u8, length varint, body
@@ -10,17 +10,17 @@ import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../
  * Readers skip and count records of unknown kinds. The sender of events writes:
  *
  *     base        number varint                       the following events are number, number + 1, ...
- *     topic       id varint, text                     gives a topic a number, for this epoch of the sender
- *     definition  index varint, bytes                 belongs to the lane codec
+ *     topic       id varint, text                     assigns an id to a topic, for this epoch of the sender
+ *     definition  index varint, bytes                 a definition of the lane codec
  *     event       body                                see writeEventHead, followed by the value
  *     won         count varint, group text*, body     an event, and the groups that the receiving node was chosen for
  *     final       number varint                       there is nothing after this number
  *
- * The receiver answers:
+ * The receiver responds with:
  *
  *     resume      known u8, received varint           always the first record
  *     ack         number varint                       acknowledges everything up to this number
- *     handled     number varint, code u8              result of a confirmed event, or of one that a group lost; see `handledCode`
+ *     handled     number varint, code u8              `handledCode` of a confirmed event, or of one that a group lost
  */
 export const recordKind = {
   base: 1,
@@ -39,9 +39,15 @@ export const handledCode = {
   done: 0,
   /** A handler threw. Older nodes also send it for `dropped`. */
   failed: 1,
-  /** Nobody here is subscribed any more. No handler ran, so its groups may choose another member. */
+  /**
+   * The receiver has no matching subscription any more. No handler ran, so the event's groups may choose another
+   * member.
+   */
   refused: 2,
-  /** Some of its groups have no member here any more, but other subscriptions got it: it must not be sent again. */
+  /**
+   * Some of the event's groups no longer have a member on the receiver, but other subscriptions got it, so it must not
+   * be resent.
+   */
   partial: 3,
   /** A subscription dropped the event, or a group lost its member. Older nodes read it as `failed`. */
   dropped: 4,
@@ -74,13 +80,13 @@ export function writeRecord(writer: ByteWriter, kind: number, body: Uint8Array):
 export function readFrame(bytes: Uint8Array, start: number, end: number, out: RecordEffects): boolean {
   const frameEnd = Math.min(end, bytes.length);
   const version = new ByteReader(bytes, start, end).u8();
-  // The hello of the link settled the version, so a higher one is an error.
+  // The link's handshake negotiated the version, so a higher one is an error.
   if (version < wireVersionMin || version > out.wireVersion) return false;
   for (let at = start + 1; at < frameEnd;) {
     const kind = bytes[at] ?? 0;
     const low = bytes[at + 1] ?? 0;
     const high = bytes[at + 2] ?? 0;
-    // The length of nearly every event has two bytes, which are read faster without a reader.
+    // Fast path: nearly every event has a two-byte length, which is quicker to decode without a reader.
     let length = (low & 0x7f) | (high << 7);
     let bodyStart = at + 3;
     if (low < 0x80 || high >= 0x80) {
@@ -102,8 +108,8 @@ export interface RecordEffects {
   /** The wire version of the link that the frame came over. */
   readonly wireVersion: number;
   /**
-   * One record of a known kind. The bytes are only valid during the call. Returns false if the record is malformed;
-   * reading then stops.
+   * Handles one record of a known kind. The bytes are only valid during the call. Returns false if the record is
+   * malformed, which stops the reading.
    */
   record(kind: number, bytes: Uint8Array, start: number, end: number): boolean;
   /** A record of an unknown kind was skipped. */
@@ -112,14 +118,17 @@ export interface RecordEffects {
 
 /** The head of an event; all nodes get the same bytes. */
 export interface EventHead {
-  /** The number of the topic, or 0 when `topic` contains its text. */
+  /** The id of the topic, or 0 if `topic` contains it as a string. */
   readonly topicId: number;
   readonly topic: string;
   readonly broadcast: boolean;
   readonly headers: Readonly<Record<string, string>> | undefined;
   readonly key: string | undefined;
   readonly ttlMs: number | undefined;
-  /** 0: a cumulative acknowledgement is enough. 1: acknowledge at once. 2: report when all handlers are done. */
+  /**
+   * Confirmation mode. 0: a cumulative acknowledgement is enough. 1: acknowledge immediately. 2: report when all
+   * handlers are done.
+   */
   readonly confirm: number;
 }
 
@@ -153,7 +162,10 @@ export function writeEventHead(writer: ByteWriter, head: EventHead): void {
   if (head.ttlMs !== undefined) writer.varint(Math.max(0, Math.ceil(head.ttlMs)));
 }
 
-/** The head of most events, without its topic: no options, and a number of one byte. They need no reader and no object of their own. */
+/**
+ * Shared head for the common case of an event without options and with a one-byte topic id, which is then parsed
+ * without allocating. The topic itself is not included.
+ */
 export const plainHead: EventHead = {
   topicId: 0,
   topic: '',
@@ -164,10 +176,10 @@ export const plainHead: EventHead = {
   confirm: 0,
 };
 
-/** The length of `plainHead` in a record. */
+/** Encoded length of `plainHead`. */
 export const plainHeadBytes = 2;
 
-/** The number of the topic if the body of an event begins with `plainHead`, otherwise 0. */
+/** The topic id if the body of an event begins with `plainHead`, otherwise 0. */
 export function findPlainTopicId(bytes: Uint8Array, start: number, end: number): number {
   const topicId = end - start >= plainHeadBytes && bytes[start] === 0 ? (bytes[start + 1] ?? 0) : 0;
   return topicId < 0x80 ? topicId : 0;

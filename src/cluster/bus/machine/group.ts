@@ -6,16 +6,22 @@ import type { CurrentGroupStrategy, GroupStrategy } from '../api.js';
 export interface Candidate {
   /** Unique among the candidates: the name of a node, or of a member. */
   readonly name: string;
-  /** Age: compared by epoch, then `order`, then name. All nodes that know the same candidates get the same result. */
+  /**
+   * Candidates are ordered by age: by `epoch`, then `order`, then name. All nodes that know the same candidates get the
+   * same order.
+   */
   readonly epoch: number;
   readonly order: number;
-  /** True on the node that publishes. */
+  /** True if the candidate is on the publishing node. */
   readonly local: boolean;
-  /** Number of members it stands for. A random choice gives each member the same chance. */
+  /**
+   * Number of group members that the candidate represents. Random choice is weighted by it, so each member has the same
+   * chance.
+   */
   readonly members: number;
-  /** Events sent to it that are not known to be done. */
+  /** Events sent to the candidate that are not known to be done. */
   readonly inFlight: number;
-  /** True when it has no capacity for one more event. Strategies that are free to choose avoid it. */
+  /** True if the candidate has no capacity for another event. Strategies that may choose any member avoid it. */
   readonly isFull: boolean;
 }
 
@@ -41,7 +47,10 @@ export function isFreeStrategy(strategy: CurrentGroupStrategy): boolean {
   return strategy !== 'oldest' && strategy !== 'by-key';
 }
 
-/** Selects the candidates for a random choice: those with capacity first, and of these the local ones for `local-first`. */
+/**
+ * Returns the filter for a random choice: candidates with capacity if there are any, and among these the local ones for
+ * `local-first`.
+ */
 function findEligible(
   strategy: CurrentGroupStrategy,
   candidates: readonly Candidate[],
@@ -69,9 +78,7 @@ function drawByMembers(
   return candidates.length - 1;
 }
 
-/**
- * The index of the smallest candidate. The search starts at `from`: with a random start, equal candidates take turns.
- */
+/** The index of the minimum candidate. The search starts at `from`, so a random start breaks ties randomly. */
 function indexOfLeast(
   candidates: readonly Candidate[],
   isLess: (left: Candidate, right: Candidate) => boolean,

@@ -3,12 +3,13 @@ import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.js';
 import { type CurrentGroupStrategy, groupStrategies } from '../api.js';
 
 /**
- * Rows of the interest table: what a node subscribed to. The first letter of a key is the kind of row.
+ * The key of a row in the interest table, in which a node announces its subscriptions. The first letter is the kind of
+ * row.
  *
  *     e PATTERN                events: number of subscriptions outside groups, and the groups
  *     r PATTERN                requests: the same for responders
  *     b LANE                   a subscription with its own lane: its patterns
- *     m LANE                   the same for a member of a group, besides the `e` rows of the group, which older builds use
+ *     m LANE                   the same for a group member, in addition to the `e` rows, which older releases use
  *     x BUCKET INDEX PATTERN   events whose segment INDEX has one of these hashes
  *     h BUCKET                 events whose topic has one of these hashes: many topics in few rows
  *
@@ -22,7 +23,7 @@ export type InterestKey =
   | { readonly kind: 'indexed'; readonly bucket: number; readonly index: number; readonly pattern: string }
   | { readonly kind: 'hashed'; readonly bucket: number };
 
-/** Reads a row key; `undefined` for a kind of a later build. */
+/** Parses a row key. Returns `undefined` for an unknown kind, which may come from a newer release. */
 export function findInterestKey(key: string): InterestKey | undefined {
   const rest = key.slice(2);
   if (key[1] !== ' ') return undefined;
@@ -37,7 +38,7 @@ export function findInterestKey(key: string): InterestKey | undefined {
   return { kind: 'indexed', bucket: Number(match[1]), index: Number(match[2]), pattern: match[3] ?? '' };
 }
 
-/** Writes a row key. */
+/** Formats a row key. */
 export function interestKeyToText(key: InterestKey): string {
   if (key.kind === 'lane') return `b ${key.lane}`;
   if (key.kind === 'member') return `m ${key.lane}`;
@@ -46,16 +47,19 @@ export function interestKeyToText(key: InterestKey): string {
   return key.kind === 'events' ? `e ${key.pattern}` : `r ${key.pattern}`;
 }
 
-/** Most ids in one row. */
+/** Maximum subscription ids per row. */
 export const rowIdsMax = 8;
 
 /** The interest of one node in a pattern. */
 export interface PatternInterest {
   /** Number of subscriptions or responders outside groups. */
   readonly plain: number;
-  /** Each of these responders has only some topics of the pattern, so a requester asks first. */
+  /**
+   * True if these responders serve only some topics of the pattern, so a requester must first query whether its topic
+   * is served.
+   */
   readonly isUnsure?: boolean;
-  /** The ids of all these subscriptions, if an event can pass each of them; at most `rowIdsMax`. */
+  /** The ids of these subscriptions, if a publisher can bypass every one of them. At most `rowIdsMax`. */
   readonly ids?: readonly string[] | undefined;
   readonly groups: readonly GroupInterest[];
 }
@@ -64,7 +68,7 @@ export interface PatternInterest {
 export interface GroupInterest {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
-  /** Its first member gave the old name of the strategy. */
+  /** True if the group's first member specified the strategy by its legacy name. */
   readonly hasOldName?: boolean;
   /** Age of the oldest member: smaller is older. */
   readonly order: number;
@@ -74,9 +78,9 @@ export interface GroupInterest {
 /** A subscription with its own lane. */
 export interface LaneInterest {
   readonly patterns: readonly string[];
-  /** Most events in one item of its lane. */
+  /** Maximum events per frame on the subscription's lane. */
   readonly batchMax: number;
-  /** Its group, if it is a member of one. */
+  /** The subscription's group, if it has one. */
   readonly group?: string;
 }
 
@@ -92,7 +96,7 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
     writer.varint(order);
     writer.varint(members);
   }
-  // Earlier releases stop reading before these bytes: one for the row, and one for each group.
+  // Optional flag bytes, one for the row and one for each group. Older releases stop reading before them.
   const marks = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
   const { ids = [] } = interest;
   if (marks.includes(true) || ids.length > 0) for (const mark of marks) writer.u8(mark === true ? 1 : 0);
@@ -103,7 +107,7 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
 
 /**
  * Reads the value of an `events` or `requests` row; `undefined` if it is malformed. Groups with an unknown strategy are
- * left out.
+ * omitted.
  */
 export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefined {
   const reader = new ByteReader(bytes);
@@ -116,7 +120,7 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     const strategy = groupStrategies[reader.u8()];
     const order = reader.varint();
     const members = reader.varint();
-    // Past the end the reader returns 0; the check after the loop then refuses the row.
+    // Past the end the reader returns 0, and the check after the loop rejects the row.
     read.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
   if (!reader.ok) return undefined;
@@ -131,7 +135,9 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
   return { plain, groups, ...(isUnsure && { isUnsure }), ...(ids && { ids }) };
 }
 
-/** Without ids a node gets every event, so ids that cannot be read do no harm. */
+/**
+ * Reads the optional subscription ids. Ignoring malformed ones is safe, because a node without ids gets every event.
+ */
 function readIds(reader: ByteReader): readonly string[] | undefined {
   const count = reader.remaining > 0 ? reader.varint() : 0;
   if (count === 0 || count > rowIdsMax) return undefined;

@@ -1,7 +1,7 @@
 /**
- * Checks whether any topic matches both patterns; broadcasts need this. Compares both patterns from their ends: cell
- * (i, j) says whether the rest of `left` from i and the rest of `right` from j overlap. A `**` either matches nothing
- * more or takes one segment of the other pattern. At most 33 x 33 cells.
+ * Checks whether any topic matches both patterns, which broadcasts need. Uses dynamic programming from the ends of the
+ * patterns: cell (i, j) says whether `left` from i and `right` from j overlap. A `**` either matches nothing more or
+ * consumes one segment of the other pattern. At most 33 x 33 cells.
  */
 export function patternsOverlap(left: readonly string[], right: readonly string[]): boolean {
   let below = new Uint8Array(right.length + 1);

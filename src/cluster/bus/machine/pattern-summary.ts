@@ -3,23 +3,28 @@ import { topicSegmentsMax } from '../../../base/limits.js';
 import { topicToSegments } from '../../../base/topic.js';
 import { bucketOf, type InterestKey, interestKeyToText } from './interest-row.js';
 
-/** Is called when a row, or one hash in it, is needed once more or once less. */
+/** Called when the reference count of a row, or of one hash in it, changes by one. */
 export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 | -1) => void;
 
 /**
- * Describes very many patterns in a bounded number of interest rows. Topics become hashes. Patterns with wildcards that differ in one segment
- * become one pattern with the hashes of that segment. The patterns MUST be in normal form, without captures.
+ * Summarizes a very large set of patterns in a bounded number of interest rows. Exact topics become hashes. Wildcard
+ * patterns that differ in one segment become one pattern plus the hashes of that segment. The patterns MUST be in
+ * normal form, without captures.
  */
 export class PatternSummary {
   readonly #onChange: SummaryChange;
   readonly #entries = new Map<string, Entry>();
   readonly #rows = new Map<string, Row>();
-  /** Patterns with `{}` for one segment. A new pattern that fits one of them is told as a hash. */
+  /**
+   * Reference counts of the templates of all wildcard rows. A template is a pattern with `{}` in place of one segment.
+   * A new pattern that fits a template is announced as a hash.
+   */
   readonly #templates = new Map<string, number>();
-  /** The templates that have hashes, with the number of their rows. */
+  /** The templates that have hash rows, with the number of those rows. */
   readonly #usedTemplates = new Map<string, number>();
   #topicRows = 0;
   #wildcardRows = 0;
+  /** Number of patterns that are in no row because a limit was reached. */
   #leftOut = 0;
 
   constructor(onChange: SummaryChange) {
@@ -31,7 +36,7 @@ export class PatternSummary {
     return this.#leftOut === 0;
   }
 
-  /** Patterns are counted. Returns true if this one is new. */
+  /** Adds a reference to a pattern. Returns true if the pattern is new. */
   add(pattern: string): boolean {
     const known = this.#entries.get(pattern);
     if (known !== undefined) {
@@ -80,7 +85,7 @@ export class PatternSummary {
   }
 
   #findWildcardPlace(pattern: string, segments: readonly string[]): Place | undefined {
-    // Older nodes ignore a row of hashes if its pattern has a Unicode line separator.
+    // Older nodes ignore a hash row whose pattern contains a Unicode line separator.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
     let found = templates.find(({ text }) => this.#usedTemplates.has(text));
     if (found === undefined && this.#wildcardRows + this.#usedTemplates.size >= wildcardsMax) return undefined;
@@ -115,6 +120,7 @@ export class PatternSummary {
   }
 }
 
+/** The row to which a pattern belongs, and its hash if it is announced as one. */
 interface Place {
   readonly key: InterestKey;
   readonly hash: number | undefined;
@@ -127,20 +133,23 @@ interface Row {
 
 interface Entry {
   count: number;
-  /** `undefined` if the pattern is left out. */
+  /** Undefined if the pattern was omitted because of a limit. */
   readonly row: Row | undefined;
   readonly hash: number | undefined;
 }
 
-/** The first topics are told as text, so that `explain` can show them. */
+/** Number of exact topics that are announced as strings rather than hashes, so that `explain` can show them. */
 const topicRowsMax = 32;
 const wildcardsMax = 256;
 const textLengthMax = 512;
 const rowsMax = 16_384;
-/** Keeps a row below the size limit of tables, also if somebody chooses topics by their hashes. */
+/** Maximum hashes per row. Keeps a row below the size limit of tables, even if topics are crafted to share a bucket. */
 const rowHashesMax = 2048;
 
-/** A segment after `**` has no fixed index, so it cannot be a hash. */
+/**
+ * Returns one template for each literal segment before the first `**`. Later segments have no fixed index, so they
+ * cannot be hashed.
+ */
 function toTemplates(
   pattern: string,
   segments: readonly string[],

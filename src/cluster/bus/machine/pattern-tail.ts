@@ -1,6 +1,6 @@
 import type { TopicScan } from './topic-scan.js';
 
-/** The end of a pattern, after its last branch in the trie. Patterns with equal ends share one object. */
+/** The suffix of a pattern after its last branch in the trie. Patterns with equal suffixes share one object. */
 export interface PatternTail {
   readonly text: string;
   readonly segments: readonly string[];
@@ -8,8 +8,8 @@ export interface PatternTail {
 }
 
 /**
- * The tails of a trie's patterns. A hundred thousand patterns of one form share a single tail, which stays in the CPU
- * cache.
+ * Interns the tails of a trie's patterns, with reference counts. A hundred thousand patterns of one form share a single
+ * tail, which stays in the CPU cache.
  */
 export class PatternTails {
   readonly #tails = new Map<string, PatternTail>();
@@ -60,7 +60,7 @@ export function takesTail(pattern: readonly string[], patternAt: number, topic: 
   return at === topic.count;
 }
 
-/** The same after a `**`, which matches any number of segments. */
+/** Like `takesTail`, but for the segments after a `**`, which first matches any number of topic segments. */
 function takesSome(pattern: readonly string[], patternAt: number, topic: TopicScan, topicAt: number): boolean {
   if (patternAt === pattern.length) return true;
   for (let skip = topicAt; skip <= topic.count; skip += 1) {

@@ -1,16 +1,19 @@
 /**
- * The receiving end of one lane. It drops events that arrived before and finds missing ones. An acknowledgement is due
- * after `ackEventsMax` events, or `ackDelayMs` after the first unacknowledged one.
+ * The receiving end of one lane. It tracks sequence numbers to drop duplicates and detect gaps. An acknowledgement is
+ * due after `ackEventsMax` events, or `ackDelayMs` after the first unacknowledged one.
  */
 export class ReceiveWindow {
   /** Identifies the sender's window. A different id means that the sender started a new one. */
   readonly windowId: number;
   /**
-   * True when the sender had sent events in this window before this object existed. Those events are unknown here and
-   * could arrive twice, so this window MUST NOT continue; the sender then starts a new one.
+   * True if the sender had sent events in this window before this object existed. Those events are unknown here and
+   * could be delivered twice, so this window MUST NOT be resumed; the sender then starts a new one.
    */
   readonly isForgotten: boolean;
   #last = 0;
+  /**
+   * Sequence number of the event just read. It is below `#last` while the sender resends events that already arrived.
+   */
   #cursor = 0;
   #ackedTo = 0;
   #finished = false;
@@ -21,7 +24,7 @@ export class ReceiveWindow {
     this.isForgotten = isForgotten;
   }
 
-  /** The highest number that arrived or is known to be missing. */
+  /** The highest sequence number that arrived or is known to be missing. */
   get last(): number {
     return this.#last;
   }
@@ -30,7 +33,7 @@ export class ReceiveWindow {
     return this.#duplicates;
   }
 
-  /** True when the sender has sent its final number. */
+  /** True once the sender's `final` record has arrived. */
   get finished(): boolean {
     return this.#finished;
   }
@@ -39,13 +42,16 @@ export class ReceiveWindow {
     return this.#last - this.#ackedTo;
   }
 
-  /** The following events start at `number`. Returns the missing range before it, which then counts as done. */
+  /**
+   * Handles a `base` record: the following events start at `number`. Returns the gap before it, which then counts as
+   * received.
+   */
   base(number: number): MissingRange | undefined {
     this.#cursor = number - 1;
     return this.#skipTo(number - 1);
   }
 
-  /** One event arrived. Returns its number, or `undefined` for a duplicate. */
+  /** Counts one received event. Returns its sequence number, or `undefined` for a duplicate. */
   event(): number | undefined {
     this.#cursor += 1;
     if (this.#cursor <= this.#last) {
@@ -56,7 +62,7 @@ export class ReceiveWindow {
     return this.#last;
   }
 
-  /** The sender sends nothing after `number`. Returns the missing range up to it. */
+  /** Handles a `final` record: the sender sends nothing after `number`. Returns the gap up to it. */
   final(number: number): MissingRange | undefined {
     this.#finished = true;
     return this.#skipTo(number);
@@ -77,7 +83,7 @@ export class ReceiveWindow {
   }
 }
 
-/** Numbers that never arrived, both ends included. */
+/** An inclusive range of sequence numbers that never arrived. */
 export interface MissingRange {
   readonly from: number;
   readonly to: number;
