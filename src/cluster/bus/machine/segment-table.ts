@@ -3,19 +3,19 @@ import { hashPart } from '../../../base/hash.js';
 
 /**
  * A hash table from topic segments to values, for trie nodes with very many children. A `Map` needs three memory
- * accesses for each look-up: bucket, entry and text. Here hash and text are stored together, so two are enough.
+ * accesses per lookup: bucket, entry and key string. Here the hash and the key are stored together, so two are enough.
  *
- * It uses open addressing with at most `probesMax` slots for a segment, so that colliding names cannot make look-ups
- * slow. Segments that find no free slot, are too long or are not Latin-1 go into a `Map`.
+ * It uses open addressing with at most `probesMax` probes, so that colliding names cannot make lookups slow. Segments
+ * that find no free slot, are too long or are not Latin-1 go into an overflow `Map`.
  *
- *     slot of 64 bytes: hash i32, length u8, text
+ *     slot of 64 bytes: hash i32, length u8, key
  */
 export class SegmentTable<V> {
   readonly #others = new Map<string, V>();
   #words: Int32Array;
   #bytes: Uint8Array;
   #values: (V | undefined)[];
-  /** Slots that are, or were, in use. */
+  /** Number of slots that hold an entry or a tombstone. */
   #used = 0;
   #size = 0;
 
@@ -29,7 +29,7 @@ export class SegmentTable<V> {
     return this.#size + this.#others.size;
   }
 
-  /** The value for the part of `text` from `start` to `end`. */
+  /** Looks up the substring of `text` from `start` to `end`. */
   get(text: string, start = 0, end: number = text.length): V | undefined {
     const slot = this.#find(text, start, end);
     if (slot >= 0) return this.#values[slot];
@@ -90,7 +90,7 @@ export class SegmentTable<V> {
     return true;
   }
 
-  /** Stores a new segment in a slot; false when it does not fit. */
+  /** Stores a new segment in a slot. Returns false if it must go into the overflow map. */
   #place(segment: string, value: V): boolean {
     const { length } = segment;
     if (length > textMax) return false;
@@ -119,7 +119,7 @@ export class SegmentTable<V> {
     for (let index = 0; index < segment.length; index += 1) this.#bytes[at + index] = segment.charCodeAt(index);
   }
 
-  /** Makes a larger table and leaves out removed entries. */
+  /** Rehashes into a table sized for twice the live entries, dropping the tombstones. */
   #grow(): void {
     const grown = new SegmentTable<V>(Math.max(capacityMin, this.#size * 2));
     for (const [segment, value] of this) if (!grown.#place(segment, value)) grown.#others.set(segment, value);
@@ -143,7 +143,7 @@ const slotBytes = 64;
 const slotWords = slotBytes / 4;
 const headBytes = 5;
 const textMax = slotBytes - headBytes;
-/** Enough for all but a few in a million segments when three quarters of the slots are in use. */
+/** Maximum probes per segment. Enough for all but a few in a million segments at a load factor of 0.75. */
 const probesMax = 64;
 
 /**
@@ -154,7 +154,7 @@ function homeOf(hash: number, capacity: number): number {
   return Math.floor(((hash >>> 0) / 0x1_0000_0000) * capacity);
 }
 
-/** Hash values that mark a slot; no segment has them. */
+/** Reserved hash values for an empty slot and a tombstone (`removed`). `hashOf` never returns them. */
 const free = 0;
 const removed = 1;
 

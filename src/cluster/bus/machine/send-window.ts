@@ -1,17 +1,17 @@
 /**
- * The sending end of one lane. It numbers events, keeps them until the peer has acknowledged them, and knows after a
- * reconnect which ones to send again. The numbers belong to the window, not to a connection.
+ * The sending end of one lane. It assigns sequence numbers to events, retains them until the peer acknowledges them,
+ * and knows after a reconnect which ones to resend. The numbers belong to the window, not to a connection.
  *
- * `eventsMax` and `bytesMax` limit sent and unsent events together. At the limit, the oldest sent events are forgotten
- * first; they can no longer be sent again. If all events are unsent, the new event is dropped. Its number is used up,
- * so that the receiver notices the gap. Every loss is reported once.
+ * `eventsMax` and `bytesMax` limit sent and unsent events together. At the limit, the oldest sent events are evicted
+ * first and can no longer be resent. If all events are unsent, the new event is dropped. It still consumes a number, so
+ * that the receiver notices the gap. Every loss is reported once.
  */
 export class SendWindow<T> {
   readonly #limits: SendWindowLimits;
   readonly #onRemoved: ((item: T) => void) | undefined;
   /**
-   * A ring buffer, indexed with `& mask`. It holds the events from `head` to `tail`; those from `next` were not sent on
-   * this connection.
+   * A ring buffer, indexed with `& #mask`, with `#numbers` and `#sizes` in parallel. It holds the events from `#head`
+   * to `#tail`; those from `#next` on have not been sent on this connection. Always `#head <= #next <= #tail`.
    */
   #items: (T | undefined)[] = [];
   #numbers: number[] = [];
@@ -24,22 +24,23 @@ export class SendWindow<T> {
   #last = 0;
   #sent = 0;
   #acked = 0;
+  /** Highest sequence number that was evicted without an acknowledgement. */
   #forgotten = 0;
-  /** Events up to this number are already reported as unknown. */
+  /** Highest sequence number already reported as unknown. */
   #reportedTo = 0;
 
-  /** `onRemoved` gets each event that is acknowledged or forgotten, once. `abandon` does not call it. */
+  /** `onRemoved` is called once for each event that is acknowledged or evicted. `abandon` does not call it. */
   constructor(limits: SendWindowLimits, onRemoved?: (item: T) => void) {
     this.#limits = limits;
     this.#onRemoved = onRemoved;
   }
 
-  /** The last number given to an event. */
+  /** The last sequence number assigned. */
   get last(): number {
     return this.#last;
   }
 
-  /** The highest number sent on any connection. */
+  /** The highest sequence number sent on any connection. */
   get sent(): number {
     return this.#sent;
   }
@@ -48,7 +49,9 @@ export class SendWindow<T> {
     return this.#acked;
   }
 
-  /** Events that are numbered and not acknowledged; the strategy `least-pending` compares it. */
+  /**
+   * Number of events that have a sequence number and are not acknowledged. The strategy `least-pending` compares it.
+   */
   get inFlight(): number {
     return this.#last - this.#acked;
   }
@@ -61,7 +64,10 @@ export class SendWindow<T> {
     return this.#bytes;
   }
 
-  /** Numbers an event; `undefined` when it was dropped because too many wait. */
+  /**
+   * Adds an event and returns its sequence number, or `undefined` if it was dropped because the window is full of
+   * unsent events.
+   */
   accept(item: T, bytes: number): number | undefined {
     this.#last += 1;
     while (this.#isFull(bytes)) {
@@ -105,8 +111,8 @@ export class SendWindow<T> {
   }
 
   /**
-   * Continues on a new connection. The peer says up to where it received; later events are sent again. Returns events
-   * that can no longer be sent again and were not reported before.
+   * Resumes on a new connection after `received`, the last number that the peer has. Later events are resent. Returns
+   * the evicted events that cannot be resent and were not reported before.
    */
   resume(received: number): NumberRange | undefined {
     this.acknowledge(Math.min(received, this.#reportableTo));
@@ -114,9 +120,7 @@ export class SendWindow<T> {
     return this.#takeUnknown(this.#forgotten);
   }
 
-  /**
-   * Forgets all sent events without an acknowledgement; the receiver will see a gap. Returns those not reported before.
-   */
+  /** Evicts all sent but unacknowledged events, so the receiver will see a gap. Returns those not reported before. */
   giveUpSent(): NumberRange | undefined {
     while (this.#head < this.#tail && this.#numberAt(this.#head) <= this.#sent) this.#forgetOldest();
     return this.#takeUnknown(this.#sent);
@@ -147,8 +151,8 @@ export class SendWindow<T> {
   }
 
   /**
-   * Up to this number no event waits that was never sent: numbers above `sent` were dropped, and the peer may know
-   * that.
+   * The highest number that the peer can legitimately report: the one before the first queued event that was never
+   * sent. It may exceed `sent`, because the peer may have learned of dropped events.
    */
   get #reportableTo(): number {
     for (let index = this.#next; index < this.#tail; index += 1) {
@@ -158,7 +162,7 @@ export class SendWindow<T> {
     return this.#last;
   }
 
-  /** The unacknowledged events up to `to` that were not reported before. */
+  /** Returns the unacknowledged events up to `to` that were not reported before, and marks them as reported. */
   #takeUnknown(to: number): NumberRange | undefined {
     const from = Math.max(this.#acked, this.#reportedTo) + 1;
     if (to < from) return undefined;
@@ -215,7 +219,7 @@ export interface SendWindowLimits {
   readonly bytesMax: number;
 }
 
-/** Numbers from `from` to `to`, both included. */
+/** An inclusive range of sequence numbers. */
 export interface NumberRange {
   readonly from: number;
   readonly to: number;

@@ -4,11 +4,11 @@ import { takesTail } from './pattern-tail.js';
 import type { TopicScan } from './topic-scan.js';
 
 /**
- * A node of the trie for patterns with wildcards. A pattern that shares nothing more with others is stored as one leaf
- * with its tail, so most patterns need one node or none. Most places hold a single value, which needs no set.
+ * A node of the trie of wildcard patterns. The part of a pattern that no other pattern shares is stored as the `tail`
+ * of one leaf, so most patterns need one node or none. Most nodes hold a single value, which needs no `Set`.
  */
 export class TrieNode<T extends object> implements Place<T> {
-  /** The rest of the patterns whose values are stored here. A node with a tail has no children. */
+  /** The remaining segments of the pattern whose values are stored here. A node with a tail has no children. */
   tail: PatternTail | undefined;
   one: T | undefined;
   many: Set<T> | undefined = undefined;
@@ -22,30 +22,30 @@ export class TrieNode<T extends object> implements Place<T> {
 
 /** The children of a node. */
 interface Below<T extends object> {
-  /** The only child with a literal segment, while there is just one. */
+  /** The segment of the only literal child (`child`), while there is just one. */
   segment: string | undefined;
   child: TrieNode<T> | undefined;
-  /**
-   * All children with literal segments, once there are two. A value without a node stands for a leaf with `leafTail`.
-   */
+  /** All literal children by segment, once there are two. A bare value stands for a leaf whose tail is `leafTail`. */
   literals: Map<string, TrieNode<T> | T> | SegmentTable<TrieNode<T> | T> | undefined;
   leafTail: PatternTail | undefined;
   star: TrieNode<T> | undefined;
   doubleStar: TrieNode<T> | undefined;
 }
 
-/** The values at one place. Most places hold one value, so the set is only made for the second. */
+/**
+ * A set of values, optimized for a single one. `many` is only allocated for the second value, and then replaces `one`.
+ */
 export interface Place<T> {
   one: T | undefined;
   many: Set<T> | undefined;
 }
 
-/** The matches of a topic: places with values, and single values without a node. */
+/** The matches of a topic: trie nodes with values, and bare values that have no node. */
 export type Found<T extends object> = (TrieNode<T> | T)[];
 
 /**
- * Adds all places below a node whose patterns match the topic from segment `at`. A place may be added twice, because a
- * `**` can match in several ways.
+ * Adds to `found` everything at or below `node` whose pattern matches the topic from segment `at`. A node may be added
+ * twice, because a `**` can match in several ways.
  */
 export function walkTopic<T extends object>(node: TrieNode<T>, topic: TopicScan, at: number, found: Found<T>): void {
   if (node.tail !== undefined) {
@@ -63,7 +63,7 @@ export function walkTopic<T extends object>(node: TrieNode<T>, topic: TopicScan,
 function walkSome<T extends object>(node: TrieNode<T>, topic: TopicScan, at: number, found: Found<T>): void {
   const { tail, below } = node;
   if (tail === undefined && !isVacant(node)) found.push(node);
-  // A final `**` matches everything, so no further depth needs a look.
+  // A final `**` matches everything, so there is nothing more to check.
   if (tail === undefined && below === undefined) return;
   for (let skip = at; skip < topic.count; skip += 1) {
     if (below !== undefined) walkBelow(below, topic, skip, found);
@@ -96,7 +96,7 @@ function leafTailOf<T extends object>({ leafTail: leafRest }: Below<T>): readonl
 
 const noSegments: readonly string[] = [];
 
-/** Visits every place with values, and the segments of its pattern. */
+/** Visits every node that has values, with the segments of its pattern. */
 export function visitPlaces<T extends object>(
   node: TrieNode<T>,
   path: string[],
@@ -128,7 +128,7 @@ export function addLeaf<T extends object>(
   const { below } = node;
   const isLiteral = segment !== '*' && segment !== '**';
   if (isLiteral && tail !== undefined && below?.literals !== undefined) {
-    // Every value holds its tail, so no value uses a tail without holders.
+    // Each bare value holds a reference to `leafTail`, so a tail without references can be replaced.
     if (below.leafTail === undefined || below.leafTail.uses === 0) below.leafTail = tail;
     if (below.leafTail === tail) {
       setLiteral(below, segment, value);
@@ -165,7 +165,7 @@ function setLiteral<T extends object>(below: Below<T>, segment: string, child: T
   for (const [text, held] of literals) below.literals.set(text, held);
 }
 
-/** From this number of children on, a `SegmentTable` is faster than a `Map`. */
+/** Number of children from which a `SegmentTable` is faster than a `Map`. */
 const tableFrom = 1024;
 
 function createBelow<T extends object>(): Below<T> {
@@ -180,8 +180,8 @@ function createBelow<T extends object>(): Below<T> {
 }
 
 /**
- * The child for a segment of a pattern. A single value is turned into a node first, because the caller is about to
- * change it.
+ * The child for a segment of a pattern. A bare value is turned into a node first, because the caller is about to change
+ * it.
  */
 export function findChild<T extends object>({ below }: TrieNode<T>, segment: string): TrieNode<T> | undefined {
   if (below === undefined) return undefined;
@@ -225,7 +225,7 @@ function dropChild<T extends object>(node: TrieNode<T>, segment: string): void {
   }
 }
 
-/** Adds a value; false if it was there. */
+/** Adds a value. Returns false if it was already present. */
 export function addTo<T>(place: Place<T>, value: T): boolean {
   if (place.many !== undefined) {
     if (place.many.has(value)) return false;
@@ -257,7 +257,7 @@ export function isVacant<T>(place: Place<T>): boolean {
   return place.one === undefined && place.many === undefined;
 }
 
-/** Adds the values of a place to a set. */
+/** Adds all values of `place` to `found`. */
 export function collect<T>(place: Place<T>, found: Set<T>): void {
   if (place.one !== undefined) found.add(place.one);
   else if (place.many !== undefined) for (const value of place.many) found.add(value);

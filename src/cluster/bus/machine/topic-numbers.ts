@@ -1,19 +1,20 @@
 import { hashText } from '../../../base/hash.js';
 
 /**
- * Numbers for the topics that this node publishes, so that a link carries each topic's text only once. A topic gets a
- * number when it is used a second time, so topics used once take no numbers. Beyond the limit, topics travel as text.
+ * Assigns ids to the topics that this node publishes, so that a link carries each topic string only once. A topic gets
+ * an id on its second use, so one-off topics consume none. Beyond the limit, topics are sent as strings.
  */
 export class TopicNumbers {
   readonly #max: number;
   readonly #numbers = new Map<string, number>();
+  /** Direct-mapped table of the hashes of topics that were used once. */
   readonly #seen = new Uint32Array(4096);
 
   constructor(max: number = topicNumbersMax) {
     this.#max = max;
   }
 
-  /** The number of a topic, from 1; 0 means that it travels as text. */
+  /** The id of a topic, from 1, or 0 if the topic must be sent as a string. */
   number(topic: string): number {
     const known = this.#numbers.get(topic);
     if (known !== undefined) return known;
@@ -30,5 +31,5 @@ export class TopicNumbers {
   }
 }
 
-/** Most numbered topics of one epoch. Every peer stores this many texts for each of its peers. */
+/** Maximum topic ids per epoch. A node stores up to this many strings for each of its peers. */
 export const topicNumbersMax = 65_536;

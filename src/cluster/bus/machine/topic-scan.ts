@@ -2,22 +2,22 @@ import { mixHash } from '../../../base/hash.js';
 import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 
 /**
- * Checks a topic, finds its segments and hashes it, all in one pass without creating texts. Unique topics cost little
- * more than this pass. One object is reused for all topics.
+ * Validates a topic, finds its segments and hashes it, in one pass and without allocating strings. A one-off topic
+ * costs little more than this pass. One object is reused for all topics.
  */
 export class TopicScan {
   /** The topic as the caller wrote it. */
   text = '';
   /** Number of segments. */
   count = 0;
-  /** The same for all spellings of a topic. */
+  /** Hash of the topic, equal with and without a leading or trailing slash. */
   hash = 0;
-  /** Where the first segment begins. */
+  /** Offset in `text` of the first segment. */
   #start = 0;
-  /** Where each segment ends; the next one begins one character later. */
+  /** End offset of each segment. The next one begins one character later. */
   readonly #ends = new Uint16Array(topicSegmentsMax);
 
-  /** Reads a topic; false if it is invalid. The other members are then undefined. */
+  /** Scans a topic. Returns false if it is invalid, and the other members must then not be used. */
   read(topic: string): boolean {
     // JavaScript callers may pass anything.
     if (typeof topic !== 'string') return false;
@@ -32,7 +32,7 @@ export class TopicScan {
       const code = topic.charCodeAt(index);
       hash = Math.imul(hash ^ code, 0x01000193);
       if (code === slash) {
-        // The last place is kept for the segment after this one.
+        // Reserve the last entry of `#ends` for the segment after this one.
         if (index === start || count >= topicSegmentsMax - 1) return false;
         this.#ends[count] = index;
         count += 1;
@@ -55,12 +55,12 @@ export class TopicScan {
     return `/${text.slice(this.#start, end)}`;
   }
 
-  /** The text of a segment. */
+  /** A segment as a string. */
   segment(index: number): string {
     return this.text.slice(this.startOf(index), this.#ends[index]);
   }
 
-  /** True when a segment has this text. */
+  /** True if the segment at `index` equals `text`. */
   isSegment(index: number, text: string): boolean {
     const from = this.startOf(index);
     return this.endOf(index) - from === text.length && this.text.startsWith(text, from);

@@ -19,10 +19,16 @@ import { isTail, PatternTails } from './pattern-tail.js';
 import { TopicScan } from './topic-scan.js';
 
 /**
- * Finds the values whose patterns match a topic. Topics without wildcards are stored in one map; patterns with
- * wildcards in a trie of segments. The match of a topic is cached until a pattern with wildcards changes, or its own
- * entry does. Unknown topics are cached only when they are used a second time, so that many unique topics cannot
- * displace the useful entries. Each value is returned once, however many of its patterns match.
+ * The routing index of the bus: maps patterns to values of type `T`, and finds those that match a topic. The caller's
+ * `build` turns the matching values into a result `M`, which is cached. Each value is passed once, however many of its
+ * patterns match.
+ *
+ * Wildcard patterns are stored in a trie of segments. An exact topic is in either `#singles` or `#slots`, never in
+ * both. A slot also caches the result for its topic, which is valid while the slot has the current `#generation`.
+ * Changing a wildcard pattern invalidates all results, and changing an exact topic only its own.
+ *
+ * A topic that has no exact value gets a slot only on its second lookup, so that many one-off topics cannot displace
+ * useful entries. Such slots are evicted in FIFO order. A slot that holds values is never evicted.
  */
 export class TopicTrie<T extends object, M> {
   readonly #build: (values: readonly T[], topic: string | undefined) => M;
@@ -30,33 +36,36 @@ export class TopicTrie<T extends object, M> {
   readonly #cacheMax: number;
   /** The result for topics without matches. */
   readonly #none: M;
+  /** Exact values and cached results, by topic in normal form. */
   readonly #slots = new Map<string, Slot<T, M>>();
   /**
-   * Topics without wildcards that have one value and were never looked up: the usual case for a node with a million
-   * topics.
+   * Exact topics that have one value and were never looked up, so they need no slot. This is the common case on a node
+   * with a million topics.
    */
   readonly #singles = new Map<string, T>();
   readonly #root = new TrieNode<T>(undefined);
   readonly #tails = new PatternTails();
+  /** Ring of the slots that were created as cache entries. `#evictAt` points to the oldest. */
   readonly #cached: Slot<T, M>[] = [];
   /** Slots by topic as callers write it, which may differ from the normal form. Cleared when there are too many. */
   readonly #spellings = new Map<string, Slot<T, M>>();
+  /** Admission filter of the cache: hashes of recently seen topics. */
   readonly #seen = new Uint32Array(doorkeeperSize);
   readonly #scan = new TopicScan();
-  /** Only used while a topic is matched. */
+  /** Scratch array for the matches of the current topic. */
   readonly #found: Found<T> = [];
-  /** Events of one topic often follow each other. */
+  /** The slot of the previous lookup. Events of one topic often follow each other. */
   #last: Slot<T, M> | undefined;
   #evictAt = 0;
-  /** The state of a generator of numbers that look random. */
+  /** State of the pseudo-random generator that `#isRepeated` uses. */
   #coin = 0;
   #wildcards = 0;
   #exacts = 0;
   #generation = 1;
 
   /**
-   * `build` turns the matching values into the result of `find`. It runs once for each change, not for each event.
-   * `topic` is `undefined` for a broadcast.
+   * `build` turns the matching values into the result of `find`. It runs once per change, not per event. Its `topic` is
+   * `undefined` for a broadcast.
    */
   constructor(build: (values: readonly T[], topic: string | undefined) => M, options: TopicTrieOptions<T, M> = {}) {
     this.#build = build;
@@ -70,7 +79,7 @@ export class TopicTrie<T extends object, M> {
     return this.#wildcards + this.#exacts;
   }
 
-  /** Clears all cached matches, because something that `build` depends on has changed. */
+  /** Invalidates all cached results. Call it when something that `build` depends on has changed. */
   touch(): void {
     this.#generation += 1;
   }
@@ -100,7 +109,7 @@ export class TopicTrie<T extends object, M> {
     }
   }
 
-  /** A new pattern shares only a part of the node's tail: moves the values one segment down. */
+  /** Moves the node's values one segment down its tail, because a new pattern shares only part of that tail. */
   #unfold(node: TrieNode<T>): void {
     const { tail } = node;
     const segment = tail?.segments[0];
@@ -131,7 +140,7 @@ export class TopicTrie<T extends object, M> {
     return true;
   }
 
-  /** The nodes from the root to that of a pattern; empty if there is none. */
+  /** The nodes from the root to the node of a pattern. Empty if the pattern has no node. */
   #pathOf(segments: readonly string[]): readonly TrieNode<T>[] {
     const path: TrieNode<T>[] = [this.#root];
     let node = this.#root;
@@ -146,7 +155,8 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * Returns the normal form and the match of a topic; throws `invalid-topic`. Hot path: at most one map look-up, no allocation.
+   * Returns the normal form and the match of a topic; throws `invalid-topic`. The hot path is at most one map lookup,
+   * with no allocation.
    */
   find(topic: string): TopicMatch<M> {
     const last = this.#last;
@@ -158,13 +168,13 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * The match of all topics that these patterns cover. Takes time in proportion to the number of stored patterns and
-   * topics.
+   * The match for all values whose patterns overlap one of these. Takes time linear in the number of stored patterns
+   * and topics.
    */
   findOverlap(patterns: readonly TopicPattern[]): M {
     const found = new Set<T>();
     for (const pattern of patterns) {
-      // Read once, because a pattern may split its text each time.
+      // Read `segments` once, because a pattern may split its string on each access.
       const wanted = pattern.segments;
       visitPlaces(this.#root, [], (place, segments) => {
         if (patternsOverlap(wanted, segments)) collect(place, found);
@@ -223,7 +233,7 @@ export class TopicTrie<T extends object, M> {
     return true;
   }
 
-  /** Gives a single value a slot; `undefined` if there is none. */
+  /** Promotes a topic from `#singles` to a slot. Returns `undefined` if it is not in `#singles`. */
   #openSlot(topic: string): Slot<T, M> | undefined {
     const single = this.#singles.size === 0 ? undefined : this.#singles.get(topic);
     if (single === undefined) return undefined;
@@ -239,7 +249,7 @@ export class TopicTrie<T extends object, M> {
     // `normalizeTopic` throws with the reason.
     const topic = scan.read(spelling) ? scan.normal : normalizeTopic(spelling);
     const isRepeated = this.#cacheMax > 0 && this.#isRepeated(scan.hash);
-    // A unique topic that nobody subscribed to by name needs no slot, so its text is never hashed.
+    // Without exact topics, a one-off topic cannot have a slot, so skip the map lookup and its string hashing.
     const slot = isRepeated || this.#exacts > 0 ? (this.#slots.get(topic) ?? this.#openSlot(topic)) : undefined;
     if (slot !== undefined) {
       if (this.#spellings.size >= this.#cacheMax) this.#spellings.clear();
@@ -254,7 +264,7 @@ export class TopicTrie<T extends object, M> {
     return fresh;
   }
 
-  /** Generation 0 is never current, so that other spellings do not use the old slot. */
+  /** Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#last` do not use it. */
   #drop(slot: Slot<T, M>): void {
     slot.generation = 0;
     this.#slots.delete(slot.topic);
@@ -269,7 +279,7 @@ export class TopicTrie<T extends object, M> {
   /** Matches the topic that was scanned last. */
   #match(topic: string, slot: Slot<T, M> | undefined): M {
     const found = this.#found;
-    // Left over if `build` threw.
+    // Clear the matches of the previous topic.
     while (found.length > 0) found.pop();
     if (this.#wildcards > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
@@ -280,7 +290,7 @@ export class TopicTrie<T extends object, M> {
   }
 
   #matchAll(slot: Slot<T, M> | undefined, topic: string): M {
-    // The values of one place differ already.
+    // The values of a single slot are already distinct.
     if (this.#found.length === 0 && slot?.many !== undefined) return this.#build([...slot.many], topic);
     const values = new Set<T>();
     if (slot !== undefined) collect(slot, values);
@@ -292,8 +302,8 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * True when the topic was probably looked up before, according to a small table of hashes. A used place is taken over only half of the time.
-   * Devices report in turn, so those that share a place would otherwise displace each other for ever.
+   * True if the topic was probably looked up before, according to `#seen`. An occupied entry is replaced only half of
+   * the time: devices report in rotation, so two that share an entry would otherwise displace each other forever.
    */
   #isRepeated(hash: number): boolean {
     const at = hash & (doorkeeperSize - 1);
@@ -322,11 +332,11 @@ export class TopicTrie<T extends object, M> {
 
 /** How a trie caches matches. */
 export interface TopicTrieOptions<T, M> {
-  /** Number of topics whose match is cached. @defaultValue 65536 */
+  /** Maximum number of topics whose match is cached. @defaultValue 65536 */
   readonly cacheMax?: number;
   /**
-   * Makes the result for a single value without knowing the topic; `undefined` if it depends on the topic. It runs for
-   * each unique topic, so it MUST be fast. @defaultValue none
+   * Builds the result for a single value without knowing the topic, or returns `undefined` if it depends on the topic.
+   * It runs for each one-off topic, so it MUST be fast. @defaultValue none
    */
   readonly buildOne?: (value: T) => M | undefined;
 }
@@ -347,10 +357,11 @@ interface Slot<T, M> extends Place<T> {
   match: M;
   /** The trie's generation when `match` was made; 0 is never current. */
   generation: number;
+  /** True while the slot is in the `#cached` ring. */
   cached: boolean;
 }
 
-/** Size of the table of recent topics: 64 KiB notice a topic that repeats within about ten thousand others. */
+/** Entries in the admission filter. Its 64 KiB detect a topic that repeats within about ten thousand others. */
 const doorkeeperSize = 16_384;
 const coinMask = 0x3fff_ffff;
 
