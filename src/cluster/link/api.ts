@@ -2,7 +2,10 @@ import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { PayloadView } from '../../base/payload-view.js';
 
-/** The compiler compares a plain callback in one direction only, and would then refuse a program's own links in place of those of a node. */
+/**
+ * Makes a callback type bivariant. The compiler checks a plain callback in one direction only, and would then reject a
+ * program's own links in place of a node's.
+ */
 type Bivariant<Callback> = Callback & Record<never, never>;
 
 /**
@@ -20,13 +23,13 @@ export interface Links<View = PayloadView> {
   /** Accepts the streams of one kind that peers open. Each kind has one acceptor; a second one throws. */
   serve(kind: StreamKind, accept: Bivariant<StreamAcceptor<View>>): Unlisten;
   /**
-   * Sends one request to a node that may have no link yet, and receives its answer. It uses the link, or a short-lived connection.
-   * `done` is called exactly once, within `timeoutMs`, never inside this call; `undefined` means that no answer came.
+   * Sends one request to a node that may have no link yet, over the link or a short-lived connection. `done` is called
+   * exactly once, within `timeoutMs`, and never synchronously. It gets the response, or `undefined` if none arrived.
    */
   exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void;
 }
 
-/** What `exchange` sends, and to which node. */
+/** The request and the destination of `exchange`. */
 export interface ExchangeRequest {
   readonly address: string;
   /** The name that the node at this address must have; `undefined` accepts any node. */
@@ -36,24 +39,30 @@ export interface ExchangeRequest {
   readonly timeoutMs: number;
 }
 
-/** The module that a stream belongs to. It travels as a number, see `cluster/link/stream-kinds.ts`. */
+/** The module that a stream belongs to. It is encoded as one byte; see `cluster/link/stream-kinds.ts`. */
 export type StreamKind = 'rpc' | 'bus' | 'table' | 'swim' | 'placement' | 'mqtt' | 'registry' | 'relay' | 'clock';
 
 /**
- * `peer`: a node of the cluster. `guest`: a scalebus program that is no member. `stock`: any other RSocket client; it opens
- * `rpc` streams only. Statistics show these words, so they stay.
+ * `peer`: a node of the cluster. `guest`: a scalebus program that is not a member. `stock`: any other RSocket client,
+ * which only opens `rpc` streams. These values appear in statistics, so they must not change.
  */
 export type LinkRole = 'peer' | 'guest' | 'stock';
 
-/** Begins a capability that is a trait of one node. It counts whether the other side has it or not. */
+/**
+ * Prefix of a capability that describes one node. Unlike other capabilities, it applies even if the other side does not
+ * have it.
+ */
 export const traitMark = 'has:';
 
-/** Says in hello which label a node has, which follows this prefix. */
+/** Prefix of the capability with which a node announces its label in the handshake. */
 export const labelCapability: string = `${traitMark}label:`;
 
-/** The other end of a link. Hello proved what is said here. */
+/** The other side of a link, as authenticated by the handshake. */
 export interface LinkPeer extends NodeId {
-  /** Set for a guest that proved an account of its own instead of the cluster key, and for an RSocket client that acts as one. It may only make calls, and only those that accounts are for. */
+  /**
+   * The account of a guest that authenticated with an account key instead of the cluster key, or of an RSocket client
+   * that logged in. Such a peer may only make calls, and only those that are open to accounts.
+   */
   readonly account?: string;
   readonly role: LinkRole;
   readonly address: string;
@@ -61,16 +70,24 @@ export interface LinkPeer extends NodeId {
   readonly wireVersion: number;
   /** Optional features that both sides support, and the traits of the peer. */
   readonly capabilities: ReadonlySet<string>;
-  /** Only for an RSocket client: the media type of data that its SETUP named. */
+  /** The data MIME type from the SETUP frame of an RSocket client. Undefined for other roles. */
   readonly dataType?: string;
-  /** @internal Throws `unauthorized` unless its login may call the service. A token may allow less than its account. */
+  /**
+   * @internal Throws `unauthorized` unless the peer's login may call the service. A token may allow less than its
+   * account.
+   */
   readonly requireCall?: (service: string) => void;
 }
 
 /**
- * Why a link went down. `left`: the peer shut down gracefully. `replaced`: a newer connection, or a restarted peer, took its place. `closed`:
- * one side closed it. `reset`: the network or the peer's system reset it. `silent`: nothing came for too long. `protocol`: one side broke
- * the protocol. `stopped`: this node stopped.
+ * Why a link went down.
+ * - `left`: the peer shut down gracefully.
+ * - `replaced`: a newer connection, or a restarted peer, took its place.
+ * - `closed`: one side closed it.
+ * - `reset`: the network or the peer's operating system reset it.
+ * - `silent`: no data arrived for too long.
+ * - `protocol`: one side violated the protocol.
+ * - `stopped`: this node stopped.
  */
 export type LinkEnd = 'left' | 'replaced' | 'closed' | 'reset' | 'silent' | 'protocol' | 'stopped';
 
@@ -87,14 +104,17 @@ export interface Link<View = PayloadView> {
   readonly up: boolean;
   /** Bytes that the operating system has not taken yet. Above a limit, `credit` of every stream is 0. */
   readonly bufferedBytes: number;
-  /** Most bytes that metadata and data of one request or item may have together. More MUST NOT be sent: every peer refuses it. */
+  /**
+   * Maximum combined size of the metadata and data of one request or item. More MUST NOT be sent, because every peer
+   * rejects it.
+   */
   readonly payloadMaxBytes: number;
   /**
    * Opens a stream. Returns `'down'` or `'full'` (the limit of streams) when nothing was sent; then the peer has certainly not run it.
    * The caller MUST NOT change payload bytes after this call, nor after `next`: long payloads are sent without a copy.
    */
   open(request: StreamRequest, sink: StreamSink<View>): Stream<View> | 'down' | 'full';
-  /** Ends the link, for example after a peer sent something that no correct node sends. */
+  /** Ends the link, for example after the peer has violated the protocol. */
   close(reason: LinkEnd): void;
 }
 
@@ -108,11 +128,11 @@ export interface StreamRequest {
   /** Read by the acceptor of this kind, which defines its format. */
   readonly metadata: Uint8Array;
   readonly data: Uint8Array;
-  /** Items that the peer may send at first; at least 1 where items are expected. */
+  /** Initial number of items that the peer may send; at least 1 where items are expected. */
   readonly credit: number;
 }
 
-/** One stream as this side uses it. After the stream ended, every method does nothing. */
+/** The local side of one stream. After the stream has ended, every method does nothing. */
 export interface Stream<View = PayloadView> {
   readonly link: Link<View>;
   /** Items that may be sent now: as many as the peer requested, or 0 while too many bytes wait on the link. */
@@ -133,19 +153,22 @@ export interface Stream<View = PayloadView> {
   fail(code: number, data: Uint8Array): void;
   /** Allows the peer `count` more items. */
   request(count: number): void;
-  /** Asks the peer to stop. The sink is not called again. */
+  /** Cancels the peer's items. The sink is not called again. */
   cancel(): void;
 }
 
-/** Receives what happens on a stream. The methods MUST NOT throw. `onComplete`, `onFail` and `onCancel` are called at most once. */
+/**
+ * Receives the events of a stream. The methods MUST NOT throw. `onComplete`, `onFail` and `onCancel` are called at most
+ * once.
+ */
 export interface StreamSink<View = PayloadView> {
-  /** One item came. The view and its bytes are valid only during the call. */
+  /** One item arrived. The view and its bytes are valid only during the call. */
   onNext(payload: View): void;
   /** The peer sends no more items. */
   onComplete(): void;
   /** The stream failed; both directions ended. */
   onFail(fault: StreamFault): void;
-  /** `stream.credit` went from 0 to more. */
+  /** `stream.credit` rose from 0. */
   onCredit(): void;
   /** The peer wants no more items from this side. On a channel it may still send its own. */
   onCancel(): void;
@@ -167,7 +190,7 @@ export interface IncomingStream<View = PayloadView> {
   readonly metadataForm: 'scalebus' | 'composite';
   /** The request's metadata and data, valid only during the call. */
   readonly payload: View;
-  /** Items that may be sent at once: the requester's first request-n. */
+  /** Initial number of items that may be sent: the requester's first request-n. */
   readonly credit: number;
 }
 
@@ -176,9 +199,9 @@ export type StreamAcceptor<View = PayloadView> = (incoming: IncomingStream<View>
 
 /** RSocket 1.0 stream error codes (Error Codes), as `Stream.fail` and `StreamFault` carry them. */
 export const streamErrorCodes = {
-  /** The handler failed: it ran. */
+  /** The handler ran and failed. */
   applicationError: 0x201,
-  /** Refused before it ran: safe to retry elsewhere. */
+  /** The request was rejected before it ran, so it is safe to retry elsewhere. */
   rejected: 0x202,
   /** Cancelled by the responder; it may have run. */
   canceled: 0x203,

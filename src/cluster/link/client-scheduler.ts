@@ -4,20 +4,28 @@ import { endTurnWith, type Sliced } from '../../base/time/slices.js';
 /** Work of one link that can pause after each step. */
 export interface ClientWork {
   readonly isDone: boolean;
-  /** Returns its cost, in frames. It MUST NOT throw. */
+  /** Runs one step and returns its cost, in frames. It MUST NOT throw. */
   step(): number;
 }
 
-/** The time alone is no measure, because a frame also leaves work for promise callbacks and timers. */
+/**
+ * Frame budget per turn of the event loop. A time budget alone is not enough, because a frame also queues work for
+ * promise callbacks and timers.
+ */
 export const clientFramesPerTurn = 256;
 const clientMsPerTurn = 10;
 
-/** Limits what the links of all RSocket clients and edges do in one turn of the event loop. Beyond it the logins take turns, and so do the links of each. */
+/**
+ * Limits the work of all RSocket clients and edges per turn of the event loop. Work beyond the budget is scheduled
+ * round-robin among logins, and among the links of each login.
+ */
 export class ClientScheduler {
   readonly #clock: Clock;
+  /** Deferred work by login. The insertion order of the map and of each set is the round-robin order. */
   readonly #waiting = new Map<string, Set<ClientWork>>();
   #frames = 0;
   #spentMs = 0;
+  /** True while `#renew` is scheduled. */
   #isPlanned = false;
 
   constructor(clock: Clock) {
@@ -30,7 +38,7 @@ export class ClientScheduler {
     if (!work.isDone) this.#waiting.set(login, (this.#waiting.get(login) ?? new Set()).add(work));
   }
 
-  /** The same for work of which each slice costs as much as a frame. */
+  /** Like `run`, for a generator. Each of its slices costs one frame. */
   runSliced(login: string, slices: Sliced<void>): void {
     const work = {
       isDone: false,
@@ -55,10 +63,13 @@ export class ClientScheduler {
     this.#spentMs += this.#clock.now() - begunAt;
   }
 
-  /** The loop also visits what it puts back at the end. */
+  /**
+   * Resets the budget and runs deferred work. The loop moves each login to the end of the map, so it keeps cycling
+   * until the budget or the work is used up.
+   */
   readonly #renew = (): void => {
     if (this.#spentMs >= 2 * clientMsPerTurn) {
-      // This turn is long enough without a second time slice.
+      // This turn has already run long, so postpone the new budget to the next one.
       this.#spentMs = clientMsPerTurn;
       endTurnWith(this.#clock, this.#renew);
       return;

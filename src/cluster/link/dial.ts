@@ -14,7 +14,9 @@ export type DialOutcome =
   | { readonly kind: 'unreachable'; readonly fault: DialFault; readonly tlsReason?: string | undefined }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
-/** One dial: connects, runs hello, and reports the outcome once, never inside `start`. */
+/**
+ * One connection attempt: connects, runs the handshake, and reports the outcome once, never synchronously from `start`.
+ */
 export class Dial {
   readonly #deps: DialDeps;
   readonly #intent: HelloIntent;
@@ -42,7 +44,7 @@ export class Dial {
     );
   }
 
-  /** Closes what was opened and reports nothing. */
+  /** Aborts the attempt and closes its connection, without reporting an outcome. */
   cancel(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -83,7 +85,6 @@ export class Dial {
   }
 }
 
-/** What a dial needs. */
 export interface DialDeps {
   readonly hub: LinkHub;
   readonly clock: Clock;
@@ -91,7 +92,7 @@ export interface DialDeps {
   readonly hello: HelloDeps;
 }
 
-/** Reads `host:port`, or a path of a Unix socket. */
+/** Parses `host:port`, or the path of a Unix socket. */
 export function toAddress(text: string): Address | undefined {
   // `addressToText` adds a port to a path too; it has no meaning there.
   return text.startsWith('/') ? { host: text.replace(/:\d+$/, ''), port: 0 } : findAddress(text);

@@ -9,15 +9,18 @@ const dialTimeoutMs = 2000;
 const namesMax = 256;
 
 /**
- * Links by address that belong to their caller alone. Gossip neither opens nor closes them, and no other module sees them. They take the
- * same way as the link to the member at that address: through its relay, if it has one.
+ * Dials private links by address. Each belongs to its caller alone: gossip neither opens nor closes it, and no other
+ * module sees it. It takes the same route as the regular link to the member at that address, so through a relay if that
+ * link does.
  */
 export class DirectLinks {
   readonly #deps: DialDeps;
   readonly #findRelay: (name: string) => Link | undefined;
-  /** What ends each running dial, and the name of the member that it dials. */
+  /** The cancel function of each dial in progress, mapped to the name of the member it dials. */
   readonly #dials = new Map<() => void, string | undefined>();
-  /** Who has answered at an address. Callers may use another address than the member announces. */
+  /**
+   * The name of the node last reached at each address. Callers may use a different address than the member announces.
+   */
   readonly #names = new BoundedMap<string, string>(namesMax);
   readonly #relayed = new WeakSet<RsocketLink>();
   #isStopped = false;
@@ -57,7 +60,10 @@ export class DirectLinks {
     });
   }
 
-  /** The way to a member has changed. Ends the dials and the relayed links to it, so that their callers dial the new way. */
+  /**
+   * Cancels the dials to a member and closes the relayed links to it after its route has changed, so that their callers
+   * dial the new route.
+   */
   redial(name: string): void {
     for (const [stop, dialed] of this.#dials) if (dialed === name) stop();
     for (const link of this.#deps.hub.connections) {
@@ -73,7 +79,7 @@ export class DirectLinks {
 
 function toError(address: string, outcome: Exclude<DialOutcome, { kind: 'welcome' }>): ClusterError {
   const why = outcome.kind === 'refused' ? outcome.why : outcome.fault;
-  // The dial accepts every name except its own.
+  // The dial accepts every name except that of this node.
   if (why === 'wrong-name') return new ClusterError('name-taken', `the node at ${address} has the name of this node`);
   if (why === 'unauthorized' || why === 'wrong-key' || why === 'held-back') {
     return new ClusterError('unauthorized', `the node at ${address} has another cluster key, or needs one`);

@@ -6,12 +6,16 @@ import { Dial, type DialDeps } from './dial.js';
 import type { LinkHub } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 
-/** Sends one request to a node and receives its answer: over the link if there is one, else over a short-lived connection. */
+/**
+ * Sends one request to a node and receives its response: over the link if there is one, otherwise over a short-lived
+ * connection.
+ */
 export class Exchanger {
   readonly #hub: LinkHub;
   readonly #clock: Clock;
   readonly #dialDeps: DialDeps;
   readonly #options: LinkOptions;
+  /** The cancel function of each exchange in progress. */
   readonly #open = new Set<() => void>();
   #isStopped = false;
 
@@ -61,7 +65,7 @@ export class Exchanger {
     dial.start(request.address, Math.min(request.timeoutMs, this.#options.dialTimeoutMs));
   }
 
-  /** Ends every exchange without an answer, those that begin later too. */
+  /** Fails all current and future exchanges. */
   stop(): void {
     this.#isStopped = true;
     for (const stop of this.#open) stop();
@@ -77,7 +81,10 @@ function doNothing(): void {
   // Nothing is open yet.
 }
 
-/** Opens the stream; returns false if that fails. `done` may be called more than once; the first call counts. */
+/**
+ * Opens the request stream, and returns false if that fails. `done` may be called more than once; the first call
+ * counts.
+ */
 function ask(link: Link, request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): boolean {
   let answer: Uint8Array | undefined;
   const sink: StreamSink = {

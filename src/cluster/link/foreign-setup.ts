@@ -8,12 +8,17 @@ import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime, linkMime } from './stream-kinds.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-/** Decides on the SETUP of a connection: nodes and guests continue with hello, other RSocket clients need a login. */
+/**
+ * Accepts or rejects the SETUP frame of a connection. Nodes and guests continue with the handshake, and other RSocket
+ * clients must log in.
+ */
 export class ForeignSetup {
   readonly #options: LinkOptions;
   readonly #guesses: GuessLimit;
   readonly #owner: ForeignSetupOwner;
-  /** They end the count of a client that acts as an account, and the watch of its login. */
+  /**
+   * Cleanup functions for each client with an account. They release its connection count and stop watching its login.
+   */
   readonly #releases = new Map<RsocketLink, readonly Unlisten[]>();
 
   constructor(options: LinkOptions, guesses: GuessLimit, owner: ForeignSetupOwner) {
@@ -47,7 +52,7 @@ export class ForeignSetup {
     const { authenticate } = this.#options;
     const { remote, metadata, data } = client;
     const login = { way: 'rsocket', remote, account: '', secret: Uint8Array.from([...metadata, ...data]) } as const;
-    // A hook may refuse by an exception too.
+    // The hook may also reject the client by throwing.
     const ask = (): Promise<ForeignLogin | undefined> =>
       new Promise((resolve) => {
         resolve(authenticate?.(client));
@@ -58,7 +63,7 @@ export class ForeignSetup {
     return this.#guesses.guard(login, ask, { isRight: (found) => found !== undefined, held: () => undefined });
   }
 
-  /** A connection ended. */
+  /** Runs the cleanup functions of a connection that has ended. */
   onEnded(link: RsocketLink): void {
     for (const release of this.#releases.get(link) ?? []) release();
     this.#releases.delete(link);
@@ -93,7 +98,7 @@ export class ForeignSetup {
     else this.#releases.set(link, [...(this.#releases.get(link) ?? []), release]);
   }
 
-  /** Says why the account cannot have the connection. */
+  /** Registers the connection with its account. Returns the reason if the account may not connect. */
   #connect(link: RsocketLink, account: string | undefined): string | undefined {
     if (account === undefined) return undefined;
     const { connectAccount } = this.#options;
@@ -117,7 +122,7 @@ export class ForeignSetup {
 
 type ForeignLogin = Pick<LinkPeer, 'name'> & Partial<AccountLogin>;
 
-/** Many clients can share an account, so each of their links gets a name of its own. */
+/** Makes a unique link name, because many clients can share an account. */
 function toLinkName(account: string, { id }: RsocketLink): string {
   return `${account} #${id}`;
 }
@@ -128,9 +133,9 @@ function findLogin(answer: unknown, link: RsocketLink): ForeignLogin | undefined
   return typeof account === 'string' && account !== '' ? { name: toLinkName(account, link), account } : undefined;
 }
 
-/** What the owner of the links does for RSocket clients. */
+/** Callbacks through which the owner of the links admits RSocket clients. */
 export interface ForeignSetupOwner {
-  /** Says why a client of this name cannot connect now; `undefined` if it can. */
+  /** Returns why a client of this name cannot connect now, or `undefined` if it can. */
   findRefusal(name: string): string | undefined;
   /** Makes a connection the link of an RSocket client. */
   bringUp(link: RsocketLink, peer: LinkPeer): void;

@@ -2,26 +2,37 @@ import type { Connection } from '../../io/transport/connections.js';
 import type { ClientScheduler, ClientWork } from './client-scheduler.js';
 import { FrameCutter } from './machine/frame-cutter.js';
 
-/** The link behind an intake. */
+/** The link that a `FrameIntake` feeds. */
 export interface IntakeOwner {
   readonly connection: Pick<Connection, 'pause' | 'resume'>;
-  /** The bytes are valid only during the call. */
+  /** Processes received bytes, which are valid only during the call. */
   receive(bytes: Uint8Array): void;
 }
 
 const framesPerStep = 32;
-/** The scheduler looks at the time only between steps, and a rule can need a millisecond for an event of a few kB. */
+/**
+ * Byte limit of one step. The scheduler checks the time only between steps, and a rule can take a millisecond for an
+ * event of a few kB.
+ */
 const bytesPerStep = 4096;
-/** Decoding this many bytes takes about as long as a small call. */
+/** Bytes that are charged as one frame. Decoding them takes about as long as a small call. */
 const bytesPerFrame = 2048;
 
-/** Gives the bytes of an accepted connection to its link, a few frames at a time. One read can bring 10,000 calls. */
+/**
+ * Feeds the bytes of an accepted connection to its link a few frames at a time, because one socket read can contain
+ * 10,000 calls.
+ */
 export class FrameIntake implements ClientWork {
   readonly #scheduler: ClientScheduler;
   readonly #owner: IntakeOwner;
   readonly #cutter = new FrameCutter();
   #chunks: Uint8Array[] = [];
-  /** `hello`: frames pass one by one, because each can end this state. `held`: the owner limits the bytes. `throttled`: they count for the time slice. */
+  /**
+   * How frames are passed on:
+   * - `hello`: one by one, because each may end the handshake.
+   * - `held`: not at all. The owner limits how many bytes are buffered.
+   * - `throttled`: within the budget of the `ClientScheduler`.
+   */
   #state: 'hello' | 'held' | 'throttled' = 'hello';
   #login = '';
   #isWaiting = false;
@@ -36,12 +47,12 @@ export class FrameIntake implements ClientWork {
     return this.#chunks.length === 0;
   }
 
-  /** Bytes wait for their turn, and the connection is paused. */
+  /** True while bytes are queued in the scheduler and the connection is paused. */
   get isWaiting(): boolean {
     return this.#isWaiting;
   }
 
-  /** The bytes are valid only during the call. */
+  /** Takes received bytes. They need only be valid during the call, because any remainder is copied. */
   add(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#chunks.push(bytes);
@@ -51,12 +62,12 @@ export class FrameIntake implements ClientWork {
     if (rest !== undefined) this.#chunks.push(new Uint8Array(rest));
   }
 
-  /** Keeps all further frames until `throttle`. */
+  /** Buffers all further frames until `throttle` is called. */
   hold(): void {
     this.#state = 'held';
   }
 
-  /** From now on the frames count for the time slice. Those that were held pass after `proceed`. */
+  /** Charges further frames to the budget of `login`. Buffered frames are passed on after `proceed`. */
   throttle(login: string): void {
     this.#state = 'throttled';
     this.#login = login;
@@ -69,13 +80,13 @@ export class FrameIntake implements ClientWork {
     if (this.#isWaiting) this.#owner.connection.pause();
   }
 
-  /** Calls `run` now, or after the frames that wait for their turn. */
+  /** Calls `run` after the frames that are queued in the scheduler, or immediately if there are none. */
   afterWaiting(run: () => void): void {
     if (this.#isWaiting) this.#afterLast = run;
     else run();
   }
 
-  /** Drops all that waits. */
+  /** Drops all buffered bytes. */
   clear(): void {
     this.#chunks = [];
     this.#endWaiting();

@@ -18,13 +18,12 @@ import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime } from './stream-kinds.js';
 import { connectionErrorCodes } from './machine/frame.js';
 
-/** What the links of a guest need from other modules. */
 export interface GuestLinksDeps {
   /** The guest's name. It must differ from the names of all members. */
   readonly self: NodeId;
-  /** True if the guest proves the key of the account with its name, and not the cluster key. */
+  /** True if the guest authenticates with the key of the account that has its name, instead of the cluster key. */
   readonly isAccount?: boolean;
-  /** Where the process listens, if it does. */
+  /** The address on which the process listens, if any. */
   readonly address?: string;
   readonly clock: Clock;
   readonly secrets: Secrets;
@@ -33,7 +32,7 @@ export interface GuestLinksDeps {
   readonly metrics: Metrics;
 }
 
-/** Implements `Links` for a process that is no member: it dials nodes and accepts no connections. */
+/** Implements `Links` for a process that is not a member. It dials nodes and accepts no connections. */
 export class GuestLinks implements Links {
   readonly self: NodeId;
   readonly direct: DirectLinks;
@@ -43,7 +42,7 @@ export class GuestLinks implements Links {
   readonly #dialDeps: DialDeps;
   readonly #exchanger: Exchanger;
   readonly #drain: StreamDrain;
-  /** Dials that are running. `stop` ends them. */
+  /** The cancel function of each dial in progress. */
   readonly #dials = new Set<() => void>();
   #isStopped = false;
 
@@ -67,9 +66,9 @@ export class GuestLinks implements Links {
   }
 
   /**
-   * Dials `host:port` and resolves with the link, which is up. Rejects with `unavailable` when no node answers there, `unauthorized`,
-   * `incompatible`, or `rejected` with the node's reason. A lost link is not dialed again by itself. At the node, a `link` replaces an
-   * earlier one of the same guest, and an `exchange` does not.
+   * Dials `host:port` and resolves with the link, which is up. Rejects with `unavailable` if no node responds there,
+   * `unauthorized`, `incompatible`, or `rejected` with the node's reason. A lost link is not redialed automatically. At
+   * the node, the purpose `link` replaces an earlier link of the same guest, and `exchange` does not.
    */
   dial(
     address: string,
@@ -99,8 +98,8 @@ export class GuestLinks implements Links {
   }
 
   /**
-   * Makes a link of a connection to an RSocket server that is no scalebus node, without hello. The link's name is `address`. `link.open`
-   * sends metadata unchanged. If the server refuses SETUP, the link ends later as `protocol`.
+   * Wraps a connection to an RSocket server that is not a scalebus node in a link, without a handshake. The link's name
+   * is `address`. `link.open` sends metadata unchanged. If the server rejects SETUP, the link ends later as `protocol`.
    */
   linkRsocket(connection: Connection, address: string, dataMime: string): RsocketLink {
     if (this.#isStopped) {
@@ -172,7 +171,8 @@ function toError(
   if (why === 'no-node' || why === 'silent' || why === 'reset') {
     return new ClusterError('unavailable', `what listens at ${address} ${strangeAnswers[why]}`, { details: why });
   }
-  // The key of an edge has passed by then. A guest without a key gets this refusal also from an earlier release that needs one.
+  // For an edge, `unauthorized` comes after its key was accepted, so the certificate is the cause. A guest without a
+  // key also gets it from an older release that requires one.
   if (why === 'unauthorized' && account !== undefined) {
     const todo = `give it a certificate that contains the name ${account}`;
     return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${todo}`);

@@ -21,7 +21,7 @@ import type { LinkFaults } from './link-faults.js';
 import { remoteToHost } from '../../base/ip-range.js';
 import { must } from '../../base/assert.js';
 
-/** A hello whose proof is valid. The owner answers it once, now or later. */
+/** A hello whose proof is valid. The owner calls either `welcome` or `refuse` once, now or later. */
 export interface ProvedHello {
   readonly message: HelloMessage;
   readonly peer: LinkPeer;
@@ -30,7 +30,6 @@ export interface ProvedHello {
   refuse(why: HelloRefusal): void;
 }
 
-/** What the acceptor's side needs. */
 export interface HelloAcceptorDeps extends HelloDeps {
   readonly guesses: GuessLimit;
   readonly faults: LinkFaults;
@@ -38,13 +37,18 @@ export interface HelloAcceptorDeps extends HelloDeps {
   readonly remote: string;
 }
 
-/** The acceptor's side of hello, for one connection. */
+/**
+ * The acceptor's side of the handshake, for one connection. It responds to the hello with a challenge, verifies the
+ * dialer's proof, and passes the result to `onProved`. See `hello-message.ts` for the messages.
+ */
 export class HelloAcceptor {
   readonly #deps: HelloAcceptorDeps;
   readonly #onProved: (hello: ProvedHello) => void;
   #state: 'waiting' | 'challenged' | 'over' = 'waiting';
+  /** The hello and the challenge as they were sent. Both proofs cover them. */
   #said: Transcript = { hello: emptyBytes, challenge: emptyBytes };
   #message: HelloMessage | undefined;
+  /** The account whose key the dialer must prove. Undefined if it must prove the cluster key. */
   #account: string | undefined;
 
   constructor(deps: HelloAcceptorDeps, onProved: (hello: ProvedHello) => void) {
@@ -52,7 +56,7 @@ export class HelloAcceptor {
     this.#onProved = onProved;
   }
 
-  /** Handles a stream of kind hello. */
+  /** Handles one request of the handshake. */
   onRequest(incoming: IncomingStream): StreamSink {
     const { stream } = incoming;
     const bytes = incoming.payload.data().slice();
@@ -99,7 +103,7 @@ export class HelloAcceptor {
     const { secrets, options, guesses } = this.#deps;
     const message = must(this.#message, 'a hello before its proof');
     const login = this.#toLogin(message);
-    // One connection has one try.
+    // Each connection gets only one attempt.
     this.#state = 'over';
     if (!guesses.allows(login)) {
       refuseHello(stream, 'held-back');
@@ -113,7 +117,7 @@ export class HelloAcceptor {
       refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
       return;
     }
-    // An earlier release does not read the welcome.
+    // Older releases ignore the content of the welcome.
     const welcome = (): void =>
       stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#said)));
     if (!wantsLink) {
@@ -130,8 +134,9 @@ export class HelloAcceptor {
   }
 
   /**
-   * The keys that the other side may have now: its account's, or the cluster's. A proof can come seconds after its hello.
-   * `undefined` if the account has gone, because an empty list means that no key is needed.
+   * The keys that are valid for the dialer now: its account's, or the cluster's. They are read again for the proof,
+   * which can come seconds after the hello. Returns `undefined` if the account was deleted, because an empty list means
+   * that no key is needed.
    */
   #findKeys(): readonly Uint8Array[] | undefined {
     const { options } = this.#deps;
@@ -140,7 +145,10 @@ export class HelloAcceptor {
     return key && [key];
   }
 
-  /** Edges whose account is missing count apart, so that they do not hold back the nodes and commands at their address. */
+  /**
+   * Describes the attempt for the limit on wrong keys. Edges are counted separately, so that one whose account is
+   * missing does not lock out the nodes and commands at its address.
+   */
   #toLogin(message: HelloMessage): LoginTry {
     const isNamedGuest = message.role === 'guest' && !message.name.startsWith(guestNamePrefix);
     const { remote } = this.#deps;
@@ -157,7 +165,10 @@ function refuseHello(stream: Stream, why: HelloRefusal): void {
   stream.fail(streamErrorCodes.rejected, textToBytes(why));
 }
 
-/** With the name of a node behind it, this capability lets several nodes use one account. Each replaces only its own earlier link. */
+/**
+ * Prefix of a capability that names the dialing node, so that several nodes can share one account. Each then replaces
+ * only its own earlier link.
+ */
 export const accountNodeCapability = 'node:';
 
 function nameAccountLink({ name, capabilities }: HelloMessage): string {

@@ -23,7 +23,7 @@ import type { RsocketLink } from './rsocket-link.js';
 import { helloByte } from './stream-kinds.js';
 import { isRestoredLabel } from '../../base/restored-label.js';
 
-/** How this node introduces itself. */
+/** The identity that this node presents in the handshake. */
 export interface Introduction {
   readonly name: string;
   readonly epoch: number;
@@ -31,26 +31,27 @@ export interface Introduction {
   readonly address: string;
 }
 
-/** What a dialed connection is for. */
+/** The purpose and the expected peer of a dialed connection. */
 export interface HelloIntent {
   readonly purpose: 'link' | 'exchange';
+  /** True if this connection should replace an existing link regardless of the tie-break. */
   readonly insists: boolean;
   /** The name that the other node must have; empty accepts any. */
   readonly wanted: string;
 }
 
-/** Why a hello failed: the acceptor refused it for this reason, or this side found it. */
+/** Why a handshake failed: the acceptor's reason for refusing it, or one that this side detected. */
 export type HelloRefusal =
-  /** One side found that the other has another key. */
+  /** The two sides have different keys. */
   | 'wrong-key'
   /** Too many wrong keys have come from this address. */
   | 'held-back'
-  /** This side found a certificate that does not contain the other's name. */
+  /** The other side's certificate does not contain its name. */
   | 'wrong-certificate'
-  /** The other side refuses the key or the certificate of this one. */
+  /** The other side rejects the key or the certificate of this side. */
   | 'unauthorized'
   | 'incompatible'
-  /** One side is a restored copy, and the other does not belong to it. */
+  /** One side belongs to a cluster restored from a backup, and the other does not belong to that cluster. */
   | 'other-cluster'
   | 'duplicate'
   | 'stale'
@@ -59,20 +60,29 @@ export type HelloRefusal =
   | 'full'
   | 'leaving'
   | 'malformed'
-  /** This side found that the other is no scalebus node. */
+  /** The other side is not a scalebus node. */
   | 'no-node'
-  /** The other side accepted the connection, but did not answer in time. */
+  /** The other side accepted the connection, but did not respond in time. */
   | 'silent'
-  /** The other side reset the connection: it is no scalebus node, or one that is full or stopping. */
+  /** The other side reset the connection: it is not a scalebus node, or it is full or stopping. */
   | 'reset'
   | 'closed';
 
-/** How a hello ended. */
+/** How a handshake ended. */
 export type HelloOutcome =
   | { readonly kind: 'welcome'; readonly peer: LinkPeer }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
-/** The dialer's side of hello. `done` is called once. The caller limits the time, and closes the link after a refusal. */
+/**
+ * The dialer's side of the handshake, which `Dial` runs on a new connection. See `hello-message.ts` for the messages.
+ *
+ * It sends the hello and checks the acceptor's challenge: certificate, cluster, name, wire version and epoch. It then
+ * sends its proof of the key, and verifies the acceptor's proof in the welcome. An acceptor of an older release sends
+ * its proof with the challenge instead.
+ *
+ * `done` is called once, and reports a welcome only after both sides have proved their key. The caller enforces the
+ * timeout, and closes the link after a refusal.
+ */
 export class HelloDialer {
   readonly #link: RsocketLink;
   readonly #secrets: Secrets;
@@ -99,7 +109,7 @@ export class HelloDialer {
     this.#ask(this.#hello, (answer) => this.#onChallenge(answer));
   }
 
-  /** Ends hello: the connection closed, or the time is over. */
+  /** Fails the handshake, for example because the connection closed or timed out. */
   fail(why: HelloRefusal): void {
     this.#settle({ kind: 'refused', why });
   }
@@ -128,7 +138,8 @@ export class HelloDialer {
     } else if (version === undefined) {
       this.fail('incompatible');
     } else if (this.#epochs !== undefined && message.lastEpoch > this.#self.epoch) {
-      // The clock of this node was set back. The next dial says hello with a higher epoch, which only a proved node may set.
+      // This node's clock was set back, so its epoch is below an earlier one. The next dial uses a higher epoch, but
+      // only an authenticated node may cause that.
       const learn = (): void => {
         this.#epochs?.learn(message.lastEpoch);
         this.fail('stale');
@@ -164,7 +175,10 @@ export class HelloDialer {
     if (typeof this.#link.openEarly(helloByte, request, sink) === 'string') this.fail('closed');
   }
 
-  /** A scalebus node sends an ERROR frame before it closes, but resets the connection when it is full or stopping. */
+  /**
+   * Classifies a connection that ended during the handshake. A scalebus node sends an ERROR frame before it closes, but
+   * resets the connection when it is full or stopping.
+   */
   #explainEnd(reason: LinkEnd): HelloRefusal {
     const { end } = this.#link;
     if (reason === 'silent' || reason === 'reset') return reason;
@@ -179,24 +193,24 @@ export class HelloDialer {
   }
 }
 
-/** What both sides of hello need. */
+/** Dependencies that both sides of the handshake share. */
 export interface HelloDeps {
   readonly self: Introduction;
   readonly secrets: Secrets;
   readonly options: LinkOptions;
-  /** Without it, as for guests, epochs are not compared. */
+  /** Known epochs. If undefined, as for guests, epochs are not compared. */
   readonly epochs?: EpochMemory;
 }
 
-/** What a node knows about the epochs of names, its own included. */
+/** The epochs that a node remembers for node names, including its own. */
 export interface EpochMemory {
-  /** The epoch of a node's last life; 0 if it is unknown, or if there is a link to the node. */
+  /** The last known epoch of a node; 0 if it is unknown, or if there is a link to the node. */
   findLast(name: string): number;
-  /** Takes an epoch of this node's own name, as an authenticated peer knows it. */
+  /** Learns an earlier epoch of this node's own name from an authenticated peer. */
   learn(epoch: number): void;
 }
 
-/** Returns what this side says about itself to the node `receiver`, with a new nonce. */
+/** Builds this side's hello or challenge for the node `receiver`, with a new nonce. */
 export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
   return {
     ...deps.self,
@@ -218,7 +232,10 @@ export function commonVersion(message: HelloMessage, own: WireVersions): number 
   return highest >= Math.max(message.wireMin, own.min) ? highest : undefined;
 }
 
-/** A restored copy has the names and keys of its original. Its label keeps gossip apart, but voters and fixed lists dial by address. */
+/**
+ * True if two members belong to different clusters because of a restore. A restored cluster has the names and keys of
+ * the original. Its label keeps gossip apart, but voters and static member lists dial by address.
+ */
 export function isOtherCluster(message: HelloMessage, self: Introduction, options: LinkOptions): boolean {
   const [theirs, ours] = [message, options].map(({ capabilities }) =>
     capabilities.find((one) => one.startsWith(labelCapability) && isRestoredLabel(one.slice(labelCapability.length))),
@@ -226,7 +243,10 @@ export function isOtherCluster(message: HelloMessage, self: Introduction, option
   return message.role === 'peer' && self.role === 'peer' && theirs !== ours;
 }
 
-/** Says whether the certificate of the other side belongs to the node of this name. Without `checkCertificate` any certificate does. */
+/**
+ * True if the certificate of the other side belongs to the node of this name. Without `checkCertificate`, any
+ * certificate does.
+ */
 export function isCertifiedAs(link: RsocketLink, name: string, options: LinkOptions): boolean {
   const { checkCertificate } = options;
   const { certificate } = link.connection;
@@ -234,7 +254,7 @@ export function isCertifiedAs(link: RsocketLink, name: string, options: LinkOpti
   return certificate !== undefined && checkCertificate(certificate, name, link.isDialer ? 'dialed' : 'accepted');
 }
 
-/** Describes the other side by its message. */
+/** Describes the other side from its handshake message, with the negotiated version and capabilities. */
 export function toPeer(message: HelloMessage, version: number, ours: readonly string[]): LinkPeer {
   return {
     name: message.name,

@@ -1,16 +1,17 @@
 /**
- * Hello: the two request-responses that begin every link.
+ * The messages of the handshake ("hello"): the two request-responses that begin every link.
  *
  *     dialer    hello      name, epoch, role, purpose, address, versions, capabilities, nonce
  *     acceptor  challenge  the same fields about itself
  *     dialer    proof      its proof
  *     acceptor  welcome    its proof; or ERROR REJECTED with a refusal
  *
- * Both say `dialerFirst`. If one does not, it is of an earlier release: then the acceptor's proof comes with the challenge already.
- * A dialer that wants only the acceptor's proof, and no link, sends its own as a `question`.
+ * Both sides set `dialerFirst`. If one does not, it is an older release, and the acceptor sends its proof with the
+ * challenge. A dialer that needs only the acceptor's proof, and no link, sends its own proof with the kind `question`.
  *
- * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key. So it covers names, epochs, both nonces, versions
- * and capabilities. A message is a byte 1, a kind byte, and fields of (tag, length, bytes). Unknown tags are skipped.
+ * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key, so it covers names, epochs,
+ * both nonces, versions and capabilities. A message is a version byte (1), a kind byte, and fields of (tag, length,
+ * bytes). Unknown tags are skipped.
  */
 import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
 import { isNodeName } from '../../base/ids.js';
@@ -18,7 +19,7 @@ import { nodeNameBytesMax } from '../../base/limits.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Secrets } from '../../base/secrets.js';
 
-/** What a node says about itself in hello and challenge. */
+/** A node's description of itself in a hello or a challenge. */
 export interface HelloMessage {
   readonly name: string;
   readonly epoch: number;
@@ -30,17 +31,22 @@ export interface HelloMessage {
   readonly wireMax: number;
   readonly capabilities: readonly string[];
   readonly nonce: Uint8Array;
-  /** The sender has no link, although its last hello was refused as a duplicate. */
+  /**
+   * True if the connection should win the tie-break, for example because the sender has no link although its last hello
+   * was refused as a duplicate.
+   */
   readonly insists: boolean;
   /** The name that the dialer expects; empty for any. */
   readonly wanted: string;
-  /** The epoch of the receiver's last life that the sender knows; 0 if it knows none, or has a link to it. */
+  /** The last epoch of the receiver that the sender knows; 0 if it knows none, or has a link to the receiver. */
   readonly lastEpoch: number;
-  /** The dialer proves its key first, so that a stranger gets nothing to test guesses against. */
+  /**
+   * True if the dialer proves its key first, so that an unauthenticated client gets no proof to test guessed keys
+   * against.
+   */
   readonly dialerFirst: boolean;
 }
 
-/** Kinds of messages. */
 export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome' | 'question';
 
 /** Returns the bytes of a hello, or of a challenge without its proof. */
@@ -69,7 +75,7 @@ export function withProof(message: Uint8Array, proof: Uint8Array): Uint8Array {
   return writer.take();
 }
 
-/** Splits a message into the proof and the bytes that it covers; `undefined` if the last field is no proof. */
+/** Splits a message into the proof and the bytes before it; `undefined` if the last field is not a proof. */
 export function splitProof(bytes: Uint8Array): { readonly body: Uint8Array; readonly proof: Uint8Array } | undefined {
   const at = bytes.length - proofFieldBytes;
   if (at < 2 || bytes[at] !== 11 || bytes[at + 1] !== proofBytes) return undefined;
@@ -124,7 +130,7 @@ export function findProvedKey(
   said: Transcript & { readonly proof: Uint8Array },
 ): Uint8Array | undefined {
   const all = keys.length === 0 ? [emptyBytes] : keys;
-  // Tries every key, so that the time does not reveal which one fits.
+  // Try every key, so that timing does not reveal which one matches.
   const fits = all.map((key) => secrets.isEqual(prove(secrets, key, side, said), said.proof));
   return all[fits.indexOf(true)];
 }
@@ -183,7 +189,10 @@ function toMessage(fields: ReadonlyMap<number, Uint8Array>, capabilities: readon
   };
 }
 
-/** The format of hello itself. It must never change: two builds use hello to agree on a wire version. */
+/**
+ * Version of the handshake format. It must never change, because two releases use the handshake to agree on a wire
+ * version.
+ */
 const helloVersion = 1;
 const helloKinds: readonly HelloKind[] = ['hello', 'challenge', 'proof', 'welcome', 'question'];
 const proofBytes = 32;
@@ -191,5 +200,5 @@ const proofFieldBytes: number = proofBytes + 2;
 const fieldBytesMax = 1024;
 const capabilitiesMax = 64;
 
-/** The random name of a guest begins with this. */
+/** Prefix of the random name of a guest. */
 export const guestNamePrefix = 'guest-';

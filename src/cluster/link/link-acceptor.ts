@@ -15,7 +15,6 @@ import { type HelloVerdict, judgeHello, type PresentLink } from './tie-break.js'
 import { type StrangerEnd, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-/** What a `LinkAcceptor` needs. */
 export interface LinkAcceptorDeps extends StrangerParts {
   readonly membership: Membership;
   readonly hub: LinkHub;
@@ -26,15 +25,19 @@ export interface LinkAcceptorDeps extends StrangerParts {
 
 /** The owner of the links. */
 export interface LinkAcceptorOwner {
-  /** This node is stopping. */
+  /** True if this node is stopping. */
   isLeaving(): boolean;
-  /** This node is dialing the node of that name. */
+  /** True if this node is dialing the node of that name. */
   isDialing(name: string): boolean;
   /** Makes a connection the link of its peer. */
   install(link: RsocketLink, peer: LinkPeer): void;
 }
 
-/** Decides which incoming connections become links: those of members, guests and RSocket clients, and short-lived exchanges. */
+/**
+ * Decides which incoming connections become links: those of members, guests and RSocket clients, and short-lived
+ * exchanges. A connection counts against the limit of unauthenticated clients until its handshake or login succeeds.
+ * Duplicate connections between members are resolved by `judgeHello`.
+ */
 export class LinkAcceptor {
   readonly #deps: LinkAcceptorDeps;
   readonly #options: LinkOptions;
@@ -42,7 +45,7 @@ export class LinkAcceptor {
   readonly #foreignSetup: ForeignSetup;
   readonly #pendingHellos = new Map<RsocketLink, HelloAcceptor>();
   readonly #strangers: StrangerLimit;
-  /** By name: ends the wait of a hello that `#hold` put off. */
+  /** For each peer whose hello `#hold` has deferred, the function that decides it. */
   readonly #held = new Map<string, () => void>();
 
   constructor(deps: LinkAcceptorDeps, owner: LinkAcceptorOwner) {
@@ -90,12 +93,12 @@ export class LinkAcceptor {
     return this.#pendingHellos.get(link)?.onRequest(stream) ?? refuse(stream, 'hello is for acceptors');
   }
 
-  /** Our dial of that node ended: a hello that waited for it can be decided. */
+  /** Decides a hello that was deferred until this node's own dial to that peer ended. */
   onDialEnded(name: string): void {
     this.#held.get(name)?.();
   }
 
-  /** A connection ended. */
+  /** Releases the state of a connection that has ended. */
   onEnded(link: RsocketLink): void {
     this.#endHello(link);
     this.#foreignSetup.onEnded(link);
@@ -107,7 +110,7 @@ export class LinkAcceptor {
     this.#pendingHellos.delete(link);
   }
 
-  /** What this node knows about another one, for `judgeHello`. */
+  /** Collects the state of the existing link to a node, for `judgeHello`. */
   present(name: string, isDialing: boolean): PresentLink {
     const linkEpoch = this.#deps.hub.findLink(name)?.peer.epoch;
     return { linkEpoch, knownEpoch: this.#deps.membership.findMember(name)?.epoch, isDialing };
@@ -116,9 +119,10 @@ export class LinkAcceptor {
   #onProved(link: RsocketLink, hello: ProvedHello): void {
     const { message, peer } = hello;
     const { faults } = this.#deps;
-    // No certificate can have the random name of a guest. TLS has checked its authority.
+    // No certificate can contain the random name of a guest. TLS has already verified the issuer.
     const isNameless = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
-    // The link of an edge can be called `account/node`, and all nodes of that edge may share the certificate of their account.
+    // The link of an edge may be named `account/node`, and all nodes of that edge may share the certificate of their
+    // account.
     const names = [peer.name, peer.account ?? peer.name];
     if (!isNameless && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
       faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
@@ -144,7 +148,7 @@ export class LinkAcceptor {
       hello.refuse('full');
     } else {
       hello.welcome();
-      // A guest listens nowhere, so the log and the audit log show where it comes from.
+      // A guest normally has no listening address, so use its remote address for the log and the audit log.
       this.#bringUp(link, { ...hello.peer, address: hello.peer.address || link.connection.remote }, true);
     }
   }
@@ -174,7 +178,9 @@ export class LinkAcceptor {
     }
   }
 
-  /** Puts the decision off until our own dial ends, but at most half of the time that the other side waits for an answer. */
+  /**
+   * Defers the decision until this node's own dial ends, but for at most half of the other side's handshake timeout.
+   */
   #hold(link: RsocketLink, hello: ProvedHello): void {
     const { clock } = this.#deps;
     const { name } = hello.peer;
@@ -198,14 +204,16 @@ export class LinkAcceptor {
     this.#held.set(name, release);
   }
 
-  /** `isNamed`: the connection becomes the link of its peer; an exchange does not. */
+  /**
+   * Completes the handshake. With `isNamed`, the connection becomes the link of its peer, which an exchange does not.
+   */
   #bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
     this.#endHello(link);
     if (isNamed) this.#owner.install(link, peer);
     else this.#deps.hub.bringUp(link, peer, false);
   }
 
-  /** Says whether a guest or RSocket client may not use a name: a member has it, or a link of another role. */
+  /** True if a guest or RSocket client may not use a name, because a member or a link of another role has it. */
   #isTaken(name: string, role: 'guest' | 'stock'): boolean {
     const { hub, membership, hello } = this.#deps;
     const present = hub.findLink(name);
@@ -221,7 +229,10 @@ export class LinkAcceptor {
     return true;
   }
 
-  /** Leaves capacity for every member, and for connections before hello, however many guests are connected. */
+  /**
+   * True if no more connections fit. The limit leaves room for every member and for pending handshakes, however many
+   * guests are connected.
+   */
   #isFull(): boolean {
     const { hub, membership } = this.#deps;
     const guestsMax = this.#options.acceptedMax + this.#options.pendingHellosMax;

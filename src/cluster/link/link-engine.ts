@@ -6,12 +6,15 @@ import type { EngineOptions } from './machine/rsocket-options.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { RsocketCounters } from './machine/stream.js';
 
-/** The RSocket engine of a link: our own `RsocketEngine`, or another one behind an adapter. */
+/**
+ * The RSocket engine of a link: the built-in `RsocketEngine`, or another implementation behind an adapter.
+ * `RsocketEngine` documents the methods.
+ */
 export interface LinkEngine {
   readonly counters: RsocketCounters;
   readonly bufferedBytes: number;
   readonly streamCount: number;
-  /** Most bytes that metadata and data of one request or item may have together. */
+  /** Maximum combined size of the metadata and data of one request or item. */
   readonly payloadMaxBytes: number;
   metadataForm: 'scalebus' | 'composite';
   start(setup: Setup): void;
@@ -28,17 +31,17 @@ export interface LinkEngine {
   keepAlive(): void;
   shut(code: number, text: string): void;
   freeze(): void;
-  /** Yields after each stream. */
+  /** Fails all open streams, yielding after each one. */
   endStreams(reason: LinkEnd): Sliced<void>;
 }
 
 /** Creates the engine of one connection. */
 export type EngineFactory = (deps: EngineDeps, options: EngineOptions) => LinkEngine;
 
-/** Creates our own engine. */
+/** Creates the built-in engine. */
 export const createOwnEngine: EngineFactory = (deps, options) => new RsocketEngine(deps, options);
 
-/** Features of an engine beyond RSocket, for `LinkOptions.capabilities`. */
+/** The RSocket extensions that an engine supports, for `LinkOptions.capabilities`. */
 export function capabilitiesOf(factory: EngineFactory): readonly string[] {
   return factory === createOwnEngine ? [longCapability] : [];
 }

@@ -3,10 +3,10 @@ import { FaultLog } from '../../base/fault-log.js';
 import { Listeners } from '../../base/listeners.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 
-/** Faults of links that a person must repair. */
+/** A link error that an operator must fix. */
 export type LinkFault = keyof typeof texts;
 
-/** A fault of the link to one node. */
+/** An error of the link to one node. */
 export interface LinkFaultReport {
   readonly fault: LinkFault;
   readonly node: string;
@@ -15,7 +15,7 @@ export interface LinkFaultReport {
 
 /** Logs why nodes have no link, with cause and remedy. */
 export class LinkFaults {
-  /** Gets every report, also those that the log leaves out. */
+  /** Listeners for every report, including those that the rate-limited log omits. */
   readonly reports: Listeners<LinkFaultReport> = new Listeners();
   readonly #log: FaultLog;
 
@@ -23,7 +23,10 @@ export class LinkFaults {
     this.#log = new FaultLog(clock, logger);
   }
 
-  /** `node` is the name of the other node, or its address if the name is not known. */
+  /**
+   * Logs an error and notifies the listeners. `node` is the name of the other node, or its address if the name is not
+   * known.
+   */
   report(fault: LinkFault, node: string, fields: LogFields = {}): void {
     this.#log.warn(texts[fault], node, { node, ...fields });
     this.reports.tell({ fault, node, fields });

@@ -29,7 +29,10 @@ import type { LinkOptions } from './link-options.js';
 import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js';
 import { findKind, helloByte, kindBytes } from './stream-kinds.js';
 
-/** What links of nodes and of guests have in common: the table of connections, the listeners, and the acceptors of streams. */
+/**
+ * The core that `LinkManager` and `GuestLinks` share. It tracks all connections and the current link of each peer,
+ * notifies link listeners, and dispatches incoming streams to their acceptors.
+ */
 export class LinkHub implements LinkOwner {
   readonly self: NodeId;
   readonly metrics: LinkMetrics;
@@ -40,7 +43,7 @@ export class LinkHub implements LinkOwner {
   readonly #scheduler: ClientScheduler;
   readonly #faults: LinkFaults;
   readonly #listeners = new Listeners<LinkEvent>();
-  /** By kind byte, because each request looks one up. */
+  /** Stream acceptors, indexed by kind byte. An array, because every request needs a lookup. */
   readonly #acceptors: (StreamAcceptor | undefined)[] = [];
   readonly #byName = new Map<string, RsocketLink>();
   readonly #all = new Set<RsocketLink>();
@@ -56,7 +59,7 @@ export class LinkHub implements LinkOwner {
     this.#faults = new LinkFaults(deps.clock, deps.logger);
   }
 
-  /** Every connection that has not ended: before hello, up, or draining. */
+  /** Every connection that has not ended: in its handshake, up, or draining. */
   get connections(): ReadonlySet<RsocketLink> {
     return this.#all;
   }
@@ -104,10 +107,14 @@ export class LinkHub implements LinkOwner {
     return link;
   }
 
-  /** Marks a connection as up, with its peer. `isNamed` makes it the link that `findLink` returns; an exchange has none. */
+  /**
+   * Marks a connection as up, with its peer. `isNamed` makes it the link that `findLink` returns, and is false for an
+   * exchange.
+   */
   bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
     link.bringUp(peer);
-    // Such links carry the registry. If its heartbeats waited behind the data of all peers, an overload would cost each node its session.
+    // Unnamed links between peers carry the registry. If its heartbeats waited behind the data of all peers, an
+    // overload would cost each node its registry session.
     if (!isNamed && peer.role === 'peer') link.connection.reserveReadTime?.();
     if (!isNamed) return;
     this.#byName.set(peer.name, link);
@@ -128,20 +135,23 @@ export class LinkHub implements LinkOwner {
     this.#listeners.tell({ kind: 'down', link, reason });
   }
 
-  /** Another link replaces this one: it is reported as down, opens no more streams, and ends when its streams have ended. */
+  /**
+   * Retires a link that another one replaces. It is reported as down, opens no more streams, and ends when its streams
+   * have ended.
+   */
   retire(link: RsocketLink): void {
     link.drain('replaced');
     this.takeDown(link, 'replaced');
   }
 
-  /** Open streams of some kinds over all connections. */
+  /** Number of open streams of these kinds, over all connections. */
   streamCount(kinds: readonly StreamKind[]): number {
     let count = 0;
     for (const link of this.#all) for (const kind of kinds) count += link.engine.countOf(kindBytes[kind]);
     return count;
   }
 
-  // LinkOwner.
+  // Implementation of `LinkOwner`.
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
     return this.#events.onSetup(link, setup);
@@ -191,31 +201,29 @@ export class LinkHub implements LinkOwner {
   }
 }
 
-/** What a hub needs from its owner. */
 export interface LinkHubDeps {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly unread?: UnreadBytes | undefined;
-  /** The engine of each connection. @defaultValue our own */
+  /** Creates the engine of each connection. @defaultValue the built-in engine */
   readonly createEngine?: EngineFactory;
 }
 
-/** What the owner of a hub decides or wants to know. */
+/** Callbacks from a hub to its owner. */
 export interface HubEvents {
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal;
-  /** A stream of kind hello on a connection that is not up. */
+  /** Handles a handshake request on a connection that is not up yet. */
   onHello(link: RsocketLink, stream: IncomingStream): StreamSink;
-  /** Streams or bytes moved on a connection: something may have become idle. */
+  /** A connection made progress with streams or bytes, so it may have become idle. */
   onMoved(): void;
-  /** Once in each keep-alive period of a connection. */
+  /** Called once per keep-alive period of a connection. */
   onTick(link: RsocketLink): void;
-  /** A connection ended. */
   onEnded(link: RsocketLink, reason: LinkEnd): void;
 }
 
-/** Refuses a stream: it was not executed. */
+/** Rejects a stream as not executed. */
 export function refuse(incoming: IncomingStream, why: string): StreamSink {
   incoming.stream.fail(streamErrorCodes.rejected, textToBytes(why));
   return ignoringSink;

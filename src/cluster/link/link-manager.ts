@@ -1,6 +1,6 @@
 /**
- * The links of a node: one for each pair of members. Either side dials; a lost link is dialed again. The rules are in
- * `docs/internals/node.md` (Links, Stopping), `tie-break.ts` (both sides dial at once) and `hello-message.ts`.
+ * The links of a node. The protocol is described in `docs/internals/links.md`, the handshake in `hello-message.ts`, and
+ * the resolution of simultaneous dials in `tie-break.ts`.
  */
 import { findAddress } from '../../base/address.js';
 import { after, type Clock } from '../../base/clock.js';
@@ -30,7 +30,6 @@ import { LinkAcceptor } from './link-acceptor.js';
 import { judgeHello } from './tie-break.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-/** What the links of a node need from other modules. */
 export interface LinkManagerDeps {
   /** This node; `address` is the one that others dial. */
   readonly self: Omit<Introduction, 'role'>;
@@ -43,11 +42,25 @@ export interface LinkManagerDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly unread?: UnreadBytes | undefined;
-  /** Creates another engine than our own, such as `rsocketJsEngines`. */
+  /** Creates an alternative to the built-in RSocket engine, such as `rsocketJsEngines`. */
   readonly createEngine?: EngineFactory;
 }
 
-/** Implements `Links` for a member of the cluster. The owner listens for connections and gives each one to `accept`. */
+/**
+ * Implements `Links` for a member of the cluster, keeping one link to every other member. The owner listens for
+ * connections and passes each to `accept`.
+ *
+ * It follows the membership: each alive or suspect member has a `PeerDialer`, which redials while there is no link.
+ * Incoming connections go through `LinkAcceptor`, and `LinkWatch` routes silent links through a relay. In return, what
+ * the links observe (data, resets, refused dials) is reported to the membership as evidence.
+ *
+ * Invariants:
+ * - Each peer name has at most one current link. Either side may dial, and both resolve duplicates by the same rule
+ *   (`judgeHello`).
+ * - A link belongs to one epoch of each side. When this node's epoch changes, it replaces all links to members.
+ * - A replaced link to the same epoch may finish its calls. One to an older epoch is closed immediately.
+ * - After `withdraw`, no link is installed and incoming streams are rejected.
+ */
 export class LinkManager implements Links {
   /** This node. Its epoch may change while it runs: see `Membership.learnOwnEpoch`. */
   readonly self: Introduction;
@@ -63,13 +76,14 @@ export class LinkManager implements Links {
   readonly #acceptor: LinkAcceptor;
   readonly #drain: StreamDrain;
   readonly #dialers = new Map<string, PeerDialer>();
-  /** Members whose last link was closed without a goodbye, as the system does when a process ends. */
+  /** Members whose last link ended with a bare FIN, which the operating system sends when a process exits. */
   readonly #hungUp = new Map<string, LinkPeer>();
   readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
-  /** Connections from before the last change of this node's epoch. Their hello may have named the old one. */
+  /** Connections from before the last change of this node's epoch. Their handshake may have announced the old one. */
   readonly #outdated = new WeakSet<RsocketLink>();
   #epoch: number;
+  /** True while there are more members than `linksMax`, so that the warning is logged once. */
   #isLarge = false;
   #isLeaving = false;
 
@@ -111,18 +125,18 @@ export class LinkManager implements Links {
     this.#drain = new StreamDrain(deps.clock, (kinds) => this.#hub.streamCount(kinds) === 0);
   }
 
-  /** Starts to dial the present members and those that join later. */
+  /** Starts to dial the current members and those that join later. */
   start(): void {
     this.#unlisten = this.#deps.membership.listen((event) => this.#onMember(event));
     this.#review();
   }
 
-  /** Takes a connection that came in on this node's address. */
+  /** Handles an incoming connection. */
   accept(connection: Connection): void {
     this.#acceptor.accept(connection);
   }
 
-  /** From now on refuses every stream that a peer opens, as not executed, and every new connection. Links stay up. */
+  /** Starts rejecting new connections, and incoming streams as not executed. Links stay up. */
   withdraw(): void {
     this.#isLeaving = true;
     this.watch.stop();
@@ -147,7 +161,7 @@ export class LinkManager implements Links {
     await this.#drain.ended(() => this.#hub.connections.size === 0);
   }
 
-  /** Open streams of these kinds, over all connections. */
+  /** Number of open streams of these kinds, over all connections. */
   streamCount(kinds: readonly StreamKind[]): number {
     return this.#hub.streamCount(kinds);
   }
@@ -161,7 +175,10 @@ export class LinkManager implements Links {
     for (const link of this.connectionsOf(account)) link.close('closed');
   }
 
-  /** For each member with a link, the time since its last bytes. If all are quiet for `askMs`, it asks them for a sign of life. */
+  /**
+   * Returns, for each member with a link, the time since data last arrived. If all have been quiet for `askMs`, also
+   * sends each a KEEPALIVE.
+   */
   measureSilence(askMs: number): readonly number[] {
     const links = this.#deps.membership.members().flatMap(({ name }) => this.#hub.findLink(name) ?? []);
     if (links.every(({ quietMs }) => quietMs >= askMs)) for (const { engine } of links) engine.keepAlive();
@@ -180,7 +197,10 @@ export class LinkManager implements Links {
     return this.#hub.listen(listener);
   }
 
-  /** Calls the listener when the machine of a member has closed its link without a goodbye, and has then refused a dial. */
+  /**
+   * Calls the listener when a member's process has evidently exited: its link ended with a bare FIN, and its port then
+   * refused a dial.
+   */
   listenExit(listener: (peer: LinkPeer) => void): Unlisten {
     return this.#exitListeners.add(listener);
   }
@@ -223,12 +243,15 @@ export class LinkManager implements Links {
     const { clock } = this.#deps;
     if (member.name === this.self.name) this.#onOwnEpoch(member.epoch);
     if (kind === 'failed') this.#closeLife(member);
-    // A member that leaves closes its links itself, after its last answers. Gossip may be faster than these.
+    // A leaving member closes its links itself after its last responses, which gossip may overtake.
     if (kind === 'left') clock.setTimer(after(clock.now(), leftDrainMs), () => this.#closeLife(member));
     this.#review();
   }
 
-  /** Peers know this node by the epoch of its hello, so a new epoch needs new links. */
+  /**
+   * Replaces all links to members if this node's epoch has changed, because peers identify it by the epoch from the
+   * handshake.
+   */
   #onOwnEpoch(epoch: number): void {
     if (epoch === this.#epoch) return;
     this.#epoch = epoch;
@@ -236,12 +259,13 @@ export class LinkManager implements Links {
     for (const link of this.#hub.links()) if (link.peer.role === 'peer') link.close('replaced');
   }
 
+  /** Closes the link to a node, unless the link belongs to a later epoch. */
   #closeLife({ name, epoch }: NodeId): void {
     const link = this.#hub.findLink(name);
     if (link !== undefined && link.peer.epoch <= epoch) link.close('closed');
   }
 
-  /** Dials each member without a link, and stops dialing nodes that are no members any more. */
+  /** Dials each member without a link, and stops dialing nodes that are no longer members. */
   #review(): void {
     if (this.#isLeaving) return;
     const { membership } = this.#deps;
@@ -298,7 +322,7 @@ export class LinkManager implements Links {
     } else if (outcome.why !== 'duplicate') {
       this.#onRefused(target, outcome.why);
     }
-    // A hello that waited for the outcome of this dial can be decided now.
+    // A hello that was deferred until the end of this dial can be decided now.
     this.#acceptor.onDialEnded(target.name);
     if (this.#hub.findLink(target.name) === undefined && !this.#isLeaving) dialer?.dialWhenDue();
   }
@@ -311,7 +335,10 @@ export class LinkManager implements Links {
     this.watch.refused(target.name);
   }
 
-  /** A crashed member is `failed` soon. One that stays alive without a link is behind a firewall, or has a wrong address. */
+  /**
+   * Reports a member that stays alive but cannot be dialed: it is behind a firewall, or has a wrong address. A crashed
+   * member would have become `failed` by then.
+   */
   #onUnreachable({ name, address }: Omit<DialTarget, 'epoch'>, fault: DialFault | HelloRefusal): void {
     const isAlive = this.#deps.membership.findMember(name)?.status === 'alive';
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
@@ -325,7 +352,8 @@ export class LinkManager implements Links {
       return;
     }
     this.#deps.logger.info('hello refused', { node: name, address, why });
-    // A node whose clock was set back is refused once, and then has a higher epoch.
+    // A node whose clock was set back is refused only once and then raises its epoch, so lasting refusals mean a
+    // duplicate name.
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
     if (why === 'stale' && failingMs >= unreachableMs) this.faults.report('same-name', name, { address });
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
@@ -333,7 +361,8 @@ export class LinkManager implements Links {
 
   #onWelcome(link: RsocketLink, peer: LinkPeer, insists: boolean): void {
     const claim = { name: this.self.name, epoch: peer.epoch, insists };
-    // The same rule from the other end: the hello was ours, so the claim has our name and the peer's epoch.
+    // Apply the tie-break as the acceptor did. This node sent the hello, so the claim has this node's name, but the
+    // peer's epoch.
     const verdict = judgeHello(peer, claim, this.#acceptor.present(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
       link.close('replaced');
@@ -377,7 +406,8 @@ export class LinkManager implements Links {
     this.#drain.check();
     const { peer } = link;
     if (peer.role !== 'peer' || peer.name === '') return;
-    // A fixed list of nodes has no other way to learn that a machine has lost its power or its network.
+    // Report a silent link as a reset: a static membership has no other way to learn that a machine has lost power or
+    // network.
     const isLost = reason === 'silent' && this.#hub.findLink(peer.name) === undefined;
     if (reason === 'reset' || isLost) this.#report(peer, 'reset');
     else if (reason === 'closed' || reason === 'left') this.#report(peer, 'closed');
@@ -386,7 +416,10 @@ export class LinkManager implements Links {
     this.#review();
   }
 
-  /** A running node ends a link with an ERROR frame or a reset. The FIN of a relayed link comes from the relay, so it says nothing. */
+  /**
+   * True if the member's host closed the link with a bare FIN. A running node would send an ERROR frame or a reset. The
+   * FIN of a relayed link comes from the relay, so it does not count.
+   */
   #hasHungUp({ peer, end, connection }: RsocketLink): boolean {
     if (connection.wasClosedByPeer !== true || end !== undefined || !this.#dialers.has(peer.name)) return false;
     return !this.watch.isRelayed(peer.name) && findAddress(connection.remote)?.host === findAddress(peer.address)?.host;
@@ -398,7 +431,7 @@ export class LinkManager implements Links {
   }
 }
 
-/** Says whether a member should have a link. A suspect one should, because it may be healthy. */
+/** True if a member should have a link. A suspect member should, because it may be healthy. */
 function isPresent(member: Member): boolean {
   return member.status === 'alive' || member.status === 'suspect';
 }
@@ -406,7 +439,7 @@ function isPresent(member: Member): boolean {
 const largeClusterText =
   'this cluster has more members than linksMax; this node still links to each of them, which takes memory and time: raise linksMax if this number of nodes is intended';
 
-/** Refusals that end only after a person has changed something. */
+/** The error to report for each refusal that persists until an operator changes something. */
 const refusalFaults: Readonly<Partial<Record<HelloRefusal, LinkFault>>> = {
   'wrong-key': 'wrong-key',
   'wrong-certificate': 'wrong-certificate',
@@ -415,8 +448,11 @@ const refusalFaults: Readonly<Partial<Record<HelloRefusal, LinkFault>>> = {
   incompatible: 'wrong-version',
 };
 
-/** Time that dials to a living member may fail before it is reported. */
+/** How long dials to a live member may fail before that is reported. */
 const unreachableMs = 15_000;
 
-/** Time that a member that left has to close its link itself. After it the member counts as crashed while leaving. */
+/**
+ * Time that a member that has left gets to close its link itself. After that it is assumed to have crashed while
+ * leaving.
+ */
 const leftDrainMs = 2000;

@@ -6,15 +6,18 @@ import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-opti
 
 /** Options of the links of a node or guest. */
 export interface LinkOptions {
-  /** Members above which a warning is logged. The node still has a link to each of them. @defaultValue 200 */
+  /** Number of members above which a warning is logged. The node still has a link to each of them. @defaultValue 200 */
   readonly linksMax: number;
-  /** Most connections of guests and RSocket clients. Connections of members are never refused for their number. @defaultValue 1000 */
+  /** Maximum connections of guests and RSocket clients. Members do not count against it. @defaultValue 1000 */
   readonly acceptedMax: number;
-  /** Most accepted connections that have not finished hello. @defaultValue 128 */
+  /** Maximum accepted connections that have not finished the handshake. @defaultValue 128 */
   readonly pendingHellosMax: number;
-  /** Time that a new connection has to finish hello. @defaultValue 5000 */
+  /** Time that a new connection has to finish the handshake. @defaultValue 5000 */
   readonly helloTimeoutMs: number;
-  /** Bytes that a new connection may send before it finishes hello. An RSocket client that sends more waits until its login is decided. @defaultValue 65536 */
+  /**
+   * Bytes that a new connection may send before it finishes the handshake. An RSocket client that sends more is paused
+   * until its login is checked. @defaultValue 65536
+   */
   readonly helloBytesMax: number;
   /** Time that a dial has to connect. @defaultValue 5000 */
   readonly dialTimeoutMs: number;
@@ -25,8 +28,8 @@ export interface LinkOptions {
   /** Longest wait between two dials. @defaultValue 10000 */
   readonly redialMaxMs: number;
   /**
-   * How often each side checks that the other is alive; it sends a KEEPALIVE if it has not heard from it recently. @defaultValue 5000 for
-   * guests and RSocket servers, 2000 between nodes
+   * How often each side checks that the other is alive. It sends a KEEPALIVE if it has received nothing recently. @defaultValue
+   * 5000 for guests and RSocket servers, 2000 between nodes
    */
   readonly keepAliveMs: number;
   /**
@@ -34,19 +37,27 @@ export interface LinkOptions {
    * @defaultValue 30000 for guests and RSocket servers, 12000 between nodes
    */
   readonly lifetimeMs: number;
-  /** Time between two looks at the links to members. After four looks without a byte, a link is dialed through a relay. @defaultValue 500 */
+  /**
+   * Interval at which the links to members are checked. After four checks without data, a member is dialed through a
+   * relay. @defaultValue 500
+   */
   readonly watchMs: number;
   /** Time that a replaced link has to finish its calls. @defaultValue 10000 */
   readonly replacedDrainMs: number;
-  /** Most exchanges over short-lived connections at one time; further ones fail at once. @defaultValue 64 */
+  /** Maximum concurrent exchanges over short-lived connections. Further ones fail immediately. @defaultValue 64 */
   readonly exchangesMax: number;
-  /** The cluster keys, newest first. This node proves itself with the first and accepts any. @defaultValue []: no key */
+  /**
+   * The cluster keys, newest first. This node authenticates with the first and accepts any. @defaultValue []: no key
+   */
   readonly keys: readonly Uint8Array[];
   /** Refuses dialers that do not prove their key first. @defaultValue false */
   readonly refusesOldHello: boolean;
-  /** The key of an account, by the guest's name: such a guest proves this one instead of the cluster key. @defaultValue undefined: no accounts */
+  /**
+   * Finds the key of an account by the guest's name. Such a guest authenticates with it instead of the cluster key. @defaultValue
+   * undefined: no accounts
+   */
   readonly accountKey: ((name: string) => Uint8Array | undefined) | undefined;
-  /** Longest payload that an account may send. @defaultValue undefined: as long as those of members */
+  /** Largest payload that an account may send. @defaultValue undefined: the same as for members */
   readonly accountPayloadMaxBytes: number | undefined;
   /** Optional features of this build, beyond its wire version. @defaultValue [] */
   readonly capabilities: readonly string[];
@@ -54,20 +65,26 @@ export interface LinkOptions {
   readonly wireVersions: WireVersions;
   /** Decides which RSocket clients may connect. @defaultValue undefined: none */
   readonly authenticate: RsocketAccountAuthenticator | undefined;
-  /** Takes the place of `authenticate`. It limits wrong secrets itself, and rejects with the reason for the client. @defaultValue undefined */
+  /**
+   * Logs in an RSocket client, and takes precedence over `authenticate`. It rate-limits wrong secrets itself, and
+   * rejects with the reason for the client. @defaultValue undefined
+   */
   readonly logIn: ((client: RsocketClient) => Promise<AccountLogin>) | undefined;
   /**
-   * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes or the heap is full,
-   * and throws to refuse the client. @defaultValue undefined: no accounts
+   * Registers the connection of an RSocket client with its account, until the returned function is called. Calls `end`
+   * when the account changes or the heap is full, and throws to reject the client. @defaultValue undefined: no accounts
    */
   readonly connectAccount: ((account: string, end: (why?: string) => void) => Unlisten) | undefined;
-  /** Says whether the certificate of the other side belongs to the node of this name. @defaultValue undefined: any certificate does */
+  /**
+   * Checks whether the certificate of the other side belongs to the node of this name. @defaultValue undefined: any
+   * certificate does
+   */
   readonly checkCertificate: CertificateCheck | undefined;
   /** Limits of each connection. */
   readonly engine: EngineOptions;
 }
 
-/** What an RSocket client sent in its SETUP. */
+/** The contents of an RSocket client's SETUP frame, and where the client connects from. */
 export interface RsocketClient {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
@@ -84,28 +101,35 @@ export interface RsocketAccount {
 
 /** An RSocket client that has given the password or a token of an account. */
 export interface AccountLogin extends RsocketAccount {
-  /** See `LinkPeer.requireCall`. */
+  /** Throws `unauthorized` unless the login may call the service. */
   readonly requireCall: (service: string) => void;
   /** Calls `end` when the login expires or is revoked. */
   readonly watch: (end: () => void) => Unlisten;
 }
 
 /**
- * Decides on an RSocket client: returns a name for one that is trusted like a node, or `undefined` to refuse it. A promise that rejects, an exception, and the name
- * of a member or a guest refuse it too. A later client of the same name replaces the earlier one.
+ * Authenticates an RSocket client. Returns a name for a client that is trusted like a node, or `undefined` to reject
+ * it. A rejected promise, an exception, or the name of a member or a guest also rejects it. A later client of the same
+ * name replaces the earlier one.
  */
 export type RsocketAuthenticator = (client: RsocketClient) => Promise<string | undefined>;
 
 /** An `RsocketAuthenticator` that may also return the account of the client. */
 export type RsocketAccountAuthenticator = (client: RsocketClient) => Promise<RsocketAccount | string | undefined>;
 
-/** Compares a certificate with the name that its owner says in hello. `dialed`: this side dialed the other; `accepted`: it was dialed. */
+/**
+ * Checks a certificate against the name that its owner claims in the handshake. `dialed`: this side dialed the other;
+ * `accepted`: it was dialed.
+ */
 export type CertificateCheck = (certificate: PeerCertificate, name: string, side: 'dialed' | 'accepted') => boolean;
 
-/** The options with all of them optional. */
+/** `LinkOptions` before the defaults are applied. */
 export type GivenLinkOptions = Partial<Omit<LinkOptions, 'engine'>> & { readonly engine?: Partial<EngineOptions> };
 
-/** Keep-alive of links between nodes: shorter than that of guests, so that calls and events leave a dead node within seconds. */
+/**
+ * Keep-alive times of links between nodes. They are shorter than those of guests, so that calls and events stop going
+ * to a dead node within seconds.
+ */
 export const nodeLinkTimes: Pick<LinkOptions, 'keepAliveMs' | 'lifetimeMs'> = { keepAliveMs: 2000, lifetimeMs: 12_000 };
 
 /** Fills in the defaults. Throws `invalid-options` if `lifetimeMs` is not above `keepAliveMs`. */

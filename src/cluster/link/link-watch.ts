@@ -15,54 +15,67 @@ import { dialThrough, Relay, relayCapability } from './relay.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { isWinner } from './tie-break.js';
 
-// Times are counted in looks, so a time in which this process was blocked counts as one look.
-/** A link that was quiet for this long gets a KEEPALIVE. */
+// Durations are counted in checks, one every `watchMs`, so a stall of this process counts as a single check.
+/** Checks without data after which a link gets a KEEPALIVE. */
 const pingLooks = 2;
-/** After this time a link is silent. */
+/** Checks without data after which a link counts as silent, and a relay is tried. */
 const silentLooks = 4;
-/** After this time no relay has helped, and the membership is told. */
+/** Checks without data after which the silence is reported to the membership, because no relay has helped. */
 const reportLooks = 5;
-/** The larger name of a pair waits this much longer, so that the two rarely dial at the same time. */
+/** Additional checks that the node with the larger name waits, so that both rarely dial at the same time. */
 const yieldLooks = 2;
-/** Time between two attempts to go back to the direct way, and between late attempts to find a relay. */
+/** Checks between attempts to return to the direct route, and between later attempts to find a relay. */
 const retryLooks = 8;
 
-/** What a `LinkWatch` needs. */
 export interface LinkWatchDeps {
   readonly dial: DialDeps;
   readonly membership: Membership;
   readonly logger: Logger;
-  /** Decides on a connection that was welcomed. `insists`: it replaces the present link whichever name is smaller. */
+  /**
+   * Runs the tie-break for a connection whose handshake succeeded. With `insists`, it replaces the current link
+   * whichever name is smaller.
+   */
   readonly welcome: (link: RsocketLink, peer: LinkPeer, insists: boolean) => void;
-  /** The way to this member has changed between direct and relayed. */
+  /** Called when the route to a member has changed between direct and relayed. */
   readonly wayChanged: (name: string) => void;
 }
 
-/** Hears that the link to a member is relayed. The returned function is called when that has ended. */
+/** Called when the link to a member is relayed. The returned function is called when that has ended. */
 export type RelayedListener = (name: string, via: string) => () => void;
 
-/** What is known about the way to one member. */
+/** The state of the route to one member. */
 interface Way {
   link: RsocketLink | undefined;
+  /** `link.receivedBytes` at the last check. */
   receivedBytes: number;
-  /** Looks since the link was heard, or since there is none. */
+  /** Checks since data last arrived on the link, or since there has been no link. */
   quietLooks: number;
-  /** Looks until the direct way is retried. */
+  /** Checks until the direct route is retried. */
   directLooks: number;
-  /** The last trial has shown that this node can dial the member. */
+  /** True if the last test connection showed that this node can dial the member directly. */
   canDial: boolean;
-  /** The relay of the present link, or of the last one while there is none. */
+  /** Name of the relay of the current link, or of the last link while there is none. Undefined for a direct route. */
   via: string | undefined;
+  /** The function that the `RelayedListener` returned for this route. */
   clear: (() => void) | undefined;
+  /** The dial in progress. There is at most one per member. */
   attempt: { readonly dial: Dial; readonly isDirect: boolean } | undefined;
-  /** Chooses the next relay. */
+  /** Round-robin counter that selects the next relay. */
   turn: number;
 }
 
 /**
- * Keeps the links between members that cannot reach each other, but reach a third one. It notices a silent or missing link, dials the
- * member through a relay, and goes back to the direct way when that works again. A link is replaced only when the new one is up, so a
- * member that is merely blocked keeps its links.
+ * Maintains links between members that cannot reach each other but can both reach a third one (decision 49).
+ * `LinkManager` gives it the members to watch, and it checks their links every `watchMs`.
+ *
+ * A link that receives no data first gets a KEEPALIVE. If it stays silent, or if there is no link, the member is dialed
+ * through a relay. If that does not help and other links work, the silence is reported to the membership. While a link
+ * is relayed, the direct route is retried periodically. `LinklessWatch` handles the case that all links are silent.
+ *
+ * Invariants:
+ * - A link is replaced only when the new one is up, and data on the old link aborts a relayed attempt. A member whose
+ *   event loop was merely blocked therefore keeps its link.
+ * - Only members with a healthy direct link are used as relays, so relays never chain.
  */
 export class LinkWatch {
   readonly #deps: LinkWatchDeps;
@@ -83,7 +96,7 @@ export class LinkWatch {
     if (this.#isOn) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
 
-  /** Sets the one listener. It also hears of links that are relayed already. */
+  /** Sets the only listener. It is also called for links that are already relayed. */
   listen(listener: RelayedListener): void {
     this.#listener = listener;
   }
@@ -108,30 +121,36 @@ export class LinkWatch {
     this.#cancelLook?.();
   }
 
-  /** The link to the relay through which this member is reached at present. */
+  /** The link to the relay through which this member is currently reached. */
   findRelay(name: string): Link | undefined {
     const via = this.#ways.get(name)?.via;
     return via === undefined ? undefined : this.#deps.dial.hub.findLink(via);
   }
 
-  /** Says whether the present or last link to a member goes through a relay. */
+  /** True if the current or last link to a member goes through a relay. */
   isRelayed(name: string): boolean {
     return this.#ways.get(name)?.via !== undefined;
   }
 
-  /** How long a member has owed the answer to a KEEPALIVE. It is 0 unless another member answers, because this node may be at fault. */
+  /**
+   * How long a KEEPALIVE to a member has been without a response. Returns 0 unless another member responds, because
+   * this node itself may be the cause.
+   */
   measureUnansweredMs(name: string): number {
     const way = this.#ways.get(name);
     if (way === undefined || way.quietLooks <= pingLooks || this.#hasUpdate(name, way) || !this.#hasSoundLink) return 0;
     return (way.quietLooks - pingLooks) * this.#deps.dial.hello.options.watchMs;
   }
 
-  /** The port of a member has refused a dial. A fixed list takes that for its end within a second, but it may be a firewall. */
+  /**
+   * Tries a relay immediately after a member's port has refused a dial. A static membership declares such a member dead
+   * within a second, although the cause may be a firewall.
+   */
   refused(name: string): void {
     const way = this.#ways.get(name);
     const { hub } = this.#deps.dial;
     if (way === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
-    // A member that has been away for some time is not worth the hurry.
+    // There is no hurry for a member that has been unreachable for some time, or whose epoch is unknown.
     if (way.quietLooks >= silentLooks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
     if (way.link !== undefined) this.#measure(name, way);
     this.#findRelayedWay(name, way, 0);
@@ -145,6 +164,7 @@ export class LinkWatch {
     return [...this.#ways.keys()].some((name) => this.#isSound(name));
   }
 
+  /** True if periodic checks are needed. With a single other member there is no relay to use. */
   get #isNeeded(): boolean {
     if (this.#linkless.isAbsent) return true;
     return this.#ways.size >= 2 || [...this.#ways.values()].some(({ via }) => via !== undefined);
@@ -166,13 +186,13 @@ export class LinkWatch {
   #lookAtAll(): void {
     let quietLooks = Infinity;
     for (const way of this.#ways.values()) quietLooks = Math.min(quietLooks, way.quietLooks);
-    // Of two nodes, neither can tell which one is at fault.
+    // With only two nodes, neither can determine which one is cut off.
     const isUnanswered = this.#ways.size >= 2 && quietLooks > pingLooks;
     const members = isUnanswered ? [...this.#ways.keys()].flatMap((name) => this.#findMember(name) ?? []) : undefined;
     this.#linkless.look({ isHeard: quietLooks === 0, isSilent: quietLooks >= silentLooks, unanswering: members });
   }
 
-  /** Says whether a link has brought a byte since the last look. */
+  /** True if any link has received data since the last check. */
   #hasUpdates(): boolean {
     return [...this.#ways].some(([name, way]) => this.#hasUpdate(name, way));
   }
@@ -185,13 +205,13 @@ export class LinkWatch {
   #measure(name: string, way: Way): void {
     const link = this.#deps.dial.hub.findLink(name);
     if (link !== way.link) {
-      // A relay that has gone says nothing good about the direct way.
+      // Losing a relayed link does not mean that the direct route works, so treat the route as silent right away.
       way.quietLooks = link === undefined && way.via !== undefined ? silentLooks - 1 : 0;
       if (link !== undefined) this.#setWay(name, way, link, undefined);
       way.link = link;
     }
     const isHeard = link !== undefined && link.receivedBytes !== way.receivedBytes;
-    // The link itself would say that up to two seconds later.
+    // Report the recovery now. The link itself would do so up to two seconds later.
     if (isHeard && way.quietLooks >= reportLooks) this.#report(link.peer, 'heard');
     way.receivedBytes = link?.receivedBytes ?? 0;
     way.quietLooks = isHeard ? 0 : way.quietLooks + 1;
@@ -202,7 +222,7 @@ export class LinkWatch {
 
   #tellListener(name: string, way: Way): void {
     if (way.link === undefined) {
-      // The member may be dead, and one of a fixed list is watched for ever.
+      // Withdraw the notification: the member may be dead, and a member of a static list is watched forever.
       way.clear?.();
       way.clear = undefined;
     } else if (way.via !== undefined) way.clear ??= this.#listener?.(name, way.via);
@@ -230,7 +250,10 @@ export class LinkWatch {
     if (via !== undefined) this.#dial(name, way, via);
   }
 
-  /** TCP backs off, so after a partition an old connection can stay silent for as long again, and miss each good time of a network that flaps. */
+  /**
+   * Redials each silent link directly. TCP backs off, so after a partition an old connection can stay silent for as
+   * long again, and miss every period in which a flapping network is up.
+   */
   #redialSilent(): void {
     for (const [name, way] of this.#ways) {
       if (way.link !== undefined && this.#isSilent(name, way)) this.#dial(name, way, undefined);
@@ -241,9 +264,13 @@ export class LinkWatch {
     return way.quietLooks >= silentLooks && !this.#hasUpdate(name, way);
   }
 
-  /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
+  /**
+   * Reports a silent link to the membership, if another link works. Gossip probes are slow when two members fail
+   * together: each is chosen to probe the other indirectly, and the prober then lowers its own health.
+   */
   #reportSilent(peer: LinkPeer, quietLooks: number): void {
-    // A member that has objected is accused only once more. One without any link objects the first time, because it drops gossip only from the second datagram on.
+    // A member that has refuted the suspicion is reported only once more. One without any link refutes the first time,
+    // because it drops gossip only from the second datagram on.
     if (quietLooks > reportLooks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (this.#hasSoundLink) this.#report(peer, 'silent');
   }
@@ -253,8 +280,9 @@ export class LinkWatch {
   }
 
   /**
-   * Dials of both sides end at the same moment when the network is back, and each would close the link of the other. So the larger name
-   * only tries the way, and replaces the link if the smaller one has not done so much later.
+   * Tests the direct route without replacing the link. When the network recovers, the dials of both sides complete at
+   * the same moment, and each would close the other's link. So the node with the larger name only tests, and replaces
+   * the link much later if the other has not.
    */
   #tryDirect(name: string, way: Way): void {
     const { dial: deps } = this.#deps;
@@ -275,9 +303,11 @@ export class LinkWatch {
     const { link: old, receivedBytes } = way;
     const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? old) === old;
     let isWelcomed = false;
-    // The other side replaces its link when it gets the proof. Up to that write, a sign of life on the old link ends the attempt.
+    // The other side replaces its link when it gets the proof. Until that is written, data on the old link aborts the
+    // attempt.
     const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (old?.receivedBytes ?? 0) === receivedBytes);
-    // A member that was only blocked answers on both ways at once, and the relayed answer may be the first.
+    // A member that was only blocked responds on both routes at the same time, and the relayed response may arrive
+    // first.
     const holdMs = old === undefined ? 0 : direct.hello.options.watchMs / 2;
     const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {
@@ -299,7 +329,10 @@ export class LinkWatch {
     dial.start(member.address, direct.hello.options.dialTimeoutMs);
   }
 
-  /** A channel asks this node to relay. A single message says through which member the link that carries it goes. */
+  /**
+   * Accepts a `relay` stream. A channel requests that this node relay a connection. A fire-and-forget message names the
+   * relay of the link that carries it.
+   */
   #accept(incoming: IncomingStream): StreamSink {
     const { hub } = this.#deps.dial;
     const { name } = incoming.stream.link.peer;
@@ -324,14 +357,14 @@ export class LinkWatch {
     if (via !== undefined) {
       dial.hub.metrics.count('relayed');
       logger.warn(relayedText, { node: name, via });
-      // What waits on the silent way would wait until its deadline.
+      // Close the connections on the silent route, or their streams would wait until their deadlines.
       for (const one of dial.hub.connections) if (one !== link && one.peer.name === name) one.close('silent');
       this.#lookLater();
     } else if (wasRelayed) logger.info('the link is direct again', { node: name });
     if (via !== undefined || wasRelayed) wayChanged(name);
   }
 
-  /** Says whether the link to a member is direct, and has answered lately. */
+  /** True if the link to a member is direct and has received data recently. */
   #isSound(name: string): boolean {
     const way = this.#ways.get(name);
     const isLinked = this.#deps.dial.hub.findLink(name)?.peer.role === 'peer';

@@ -4,37 +4,43 @@ import type { Logger } from '../../base/logger.js';
 import type { Member, Membership } from '../membership/api.js';
 import { Dial, type DialDeps } from './dial.js';
 
-/** If no datagram comes in this many looks, the node is partitioned altogether, and gossip sees that by itself. */
+/**
+ * Checks after which an outage ends if no datagram has arrived. The node is then fully partitioned, which gossip
+ * detects by itself.
+ */
 const quietLooksMax = 7;
-/** The dials that would end it may never work, for example behind a firewall that only lets connections in. */
+/**
+ * Checks after which an outage ends in any case. The dials that would end it may never succeed, for example behind a
+ * firewall that only allows incoming connections.
+ */
 const looksMax = 120;
-/** A member that was only blocked speaks on its link at most this long after its first datagram. */
+/** Maximum delay between the first datagram of a member that was only blocked and data on its link. */
 const graceMs = 100;
 
-/** What a `LinklessWatch` needs. */
 export interface LinklessWatchDeps {
   readonly dial: DialDeps;
   readonly membership: Membership;
   readonly logger: Logger;
-  /** Says whether a link has brought a byte since the last look. */
+  /** True if any link has received data since the last check. */
   readonly hasUpdates: () => boolean;
-  /** A new connection has worked, so the links that are still silent can be replaced. */
+  /** Replaces the links that are still silent. Called after a new connection has succeeded. */
   readonly redial: () => void;
 }
 
-/** What one look at all links has shown. */
+/** The result of one check of all links. */
 export interface LinksLook {
-  /** A link has answered since the last look. */
+  /** True if any link has received data since the last check. */
   readonly isHeard: boolean;
-  /** All links have been quiet for so long that they count as silent. */
+  /** True if all links have been quiet for so long that they count as silent. */
   readonly isSilent: boolean;
-  /** All members, if none of them has answered its KEEPALIVE. */
+  /** All members, if none of them has responded to its KEEPALIVE. Otherwise undefined. */
   readonly unanswering: readonly Member[] | undefined;
 }
 
-/** A time in which no link answers. */
+/** An outage: a period in which no link receives data. */
 interface Absence {
   readonly unignore: Unlisten;
+  /** Checks since the outage began. */
   looks: number;
   isSilent: boolean;
   firstGossipAt: MonotonicMs | undefined;
@@ -43,23 +49,27 @@ interface Absence {
 }
 
 /**
- * A node that has lost all its links may still answer gossip. The others would then count on it, and no relay can help. So it ignores their
- * datagrams, and is removed like any node that is partitioned. It listens again as soon as a connection works.
+ * Handles a node that has lost all its links but still responds to gossip. The other members would keep relying on it,
+ * and no relay can help. So it ignores their datagrams, and is removed like any partitioned node. It accepts them again
+ * as soon as a connection works.
  *
- * Members that are all blocked have silent links too. So a datagram is dropped only with the proof that gossip works where links do not:
- * an earlier datagram came, and still no link has spoken.
+ * Links are also silent when all other members are merely blocked. A datagram is therefore dropped only with evidence
+ * that gossip works while links do not: an earlier datagram arrived, and still no link has received data.
  */
 export class LinklessWatch {
   readonly #deps: LinklessWatchDeps;
   #absence: Absence | undefined;
-  /** A link was heard since the last absence began. A node that never had a link has nothing that others wait for. */
+  /**
+   * True if a link has received data since the last outage began. A node that never had a link has nothing that others
+   * wait for.
+   */
   #wasLinked = false;
 
   constructor(deps: LinklessWatchDeps) {
     this.#deps = deps;
   }
 
-  /** True while it needs looks, also without members. */
+  /** True during an outage. Checks must then continue even if no members are left. */
   get isAbsent(): boolean {
     return this.#absence !== undefined;
   }
@@ -101,7 +111,10 @@ export class LinklessWatch {
     return true;
   }
 
-  /** A new connection works at once when the network is back, while an old one waits for its next repetition. */
+  /**
+   * Tests the network with a new connection. That succeeds as soon as the network is back, while an old one waits for
+   * its next TCP retransmission.
+   */
   #dial(absence: Absence, { name, address }: Member): void {
     if (absence !== this.#absence || absence.dial !== undefined) return;
     const { dial: deps, logger } = this.#deps;

@@ -7,15 +7,15 @@ import type { LinkOptions } from './link-options.js';
 import { isWinner } from './tie-break.js';
 
 /**
- * Dials one member until there is a link: waits, dials, and waits longer after each failure, with jitter.
- * States: idle -> waiting -> dialing -> idle (linked) or waiting. The node with the larger name of a pair waits first, so that the two
- * rarely dial at the same time.
+ * Dials one member until there is a link, with exponential backoff and jitter. States: idle -> waiting -> dialing ->
+ * idle (linked) or waiting. The node with the larger name waits longer, so that the two rarely dial at the same time.
  */
 export class PeerDialer {
   readonly #deps: PeerDialerDeps;
   #target: DialTarget;
   #dial: Dial | undefined;
   #cancelWait: CancelTimer | undefined;
+  /** Consecutive failed dials and short-lived links. Determines the backoff. */
   #failures = 0;
   #failingSince: MonotonicMs | undefined;
   #linkedAt: MonotonicMs | undefined;
@@ -31,7 +31,7 @@ export class PeerDialer {
     return this.#dial !== undefined;
   }
 
-  /** How long all dials have failed. */
+  /** How long dials have been failing, or 0. */
   get failingMs(): number {
     return this.#failingSince === undefined ? 0 : this.#deps.clock.now() - this.#failingSince;
   }
@@ -46,12 +46,12 @@ export class PeerDialer {
     this.#wasDuplicate = false;
   }
 
-  /** There is no link: plans a dial. Does nothing while one is planned or running. */
+  /** Schedules a dial because there is no link. Does nothing while one is scheduled or running. */
   dialWhenDue(): void {
     if (this.#isStopped || this.#dial !== undefined || this.#cancelWait !== undefined) return;
     const { clock, options } = this.#deps;
     if (this.#linkedAt !== undefined) {
-      // A link that breaks again and again must not be dialed at full rate.
+      // Count a short-lived link as a failure, so that a flapping link is not redialed at full rate.
       this.#failures = clock.now() - this.#linkedAt > options.redialMaxMs ? 0 : this.#failures + 1;
       this.#linkedAt = undefined;
     }
@@ -61,7 +61,10 @@ export class PeerDialer {
     });
   }
 
-  /** There is a link: drops a planned dial. A running dial goes on; the tie-break decides which connection stays. */
+  /**
+   * Cancels a scheduled dial because a link is up. A running dial continues, and the tie-break decides which connection
+   * stays.
+   */
   onLinked(): void {
     this.#cancelWait?.();
     this.#cancelWait = undefined;
@@ -93,7 +96,7 @@ export class PeerDialer {
     if (outcome.kind !== 'welcome') {
       this.#failures += 1;
       this.#failingSince ??= this.#deps.clock.now();
-      // The peer believes that a link exists. If this side still has none at the next dial, that dial insists.
+      // The peer believes that a link exists. If this side still has none at the next dial, that dial sets `insists`.
       this.#wasDuplicate = outcome.kind === 'refused' && outcome.why === 'duplicate';
     }
     this.#deps.onOutcome(this.#target, outcome);
@@ -103,14 +106,17 @@ export class PeerDialer {
     const { options, random, self } = this.#deps;
     const spreadMs = spreadMsPerMember * this.#deps.memberCount();
     const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
-    // The first dial is spread over a short time: the nodes of a large cluster that starts must not all dial at one moment.
+    // Spread the first dial over a short time, so that the nodes of a large starting cluster do not all dial together.
     if (this.#failures === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);
     const backoff = { backoffMs: options.redialMinMs, backoffMaxMs: options.redialMaxMs };
     return Math.min(options.redialMaxMs, retryDelayMs(backoff, this.#failures, random) + yieldMs);
   }
 }
 
-/** All members dial a new node. It answers two hellos in a millisecond without a queue. */
+/**
+ * Spread of the first dial, per member. All members dial a new node, which can handle two handshakes per millisecond
+ * without queueing.
+ */
 const spreadMsPerMember = 0.5;
 
 /** The node to dial. */
@@ -118,14 +124,13 @@ export interface DialTarget extends NodeId {
   readonly address: string;
 }
 
-/** What a dialer needs. */
 export interface PeerDialerDeps {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly random: Random;
   readonly options: LinkOptions;
   readonly dial: DialDeps;
-  /** How many nodes may dial the same node at once. */
+  /** Number of nodes that may dial the same node concurrently. */
   readonly memberCount: () => number;
   /** Called once for each dial. The owner keeps or closes the link, and calls `dialWhenDue` or `onLinked`. */
   readonly onOutcome: (target: DialTarget, outcome: DialOutcome) => void;

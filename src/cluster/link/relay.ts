@@ -1,7 +1,8 @@
 /**
- * A relay passes the bytes of a connection between two members that cannot reach each other. The first one opens a channel of the kind
- * `relay` with the name of the second. The relay connects to that member without TLS and copies bytes in both directions. TLS and hello
- * run between the two ends, so the relay can neither read a link with TLS nor pose as one of its ends.
+ * A relay forwards the bytes of a connection between two members that cannot reach each other. The first member opens a
+ * channel of the kind `relay` with the name of the second. The relay connects to that member without TLS and copies
+ * bytes in both directions. TLS and the handshake run end to end, so the relay can neither read a link with TLS nor
+ * impersonate one of its sides.
  */
 import { emptyBytes } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
@@ -13,13 +14,15 @@ import { type DialDeps, toAddress } from './dial.js';
 import { refuse } from './link-hub.js';
 import { type DialGuard, StreamConnection, windowItems } from './stream-connection.js';
 
-/** Name of the capability in hello: the node relays, and understands that a link is relayed. */
+/** Capability of a node that can act as a relay and understands that a link is relayed. */
 export const relayCapability = 'relay';
 
-/** Connections that a node relays at one time. Further ones are refused, and their nodes ask another member. */
+/**
+ * Maximum connections that a node relays concurrently. Further ones are rejected, and their nodes try another member.
+ */
 const relayedMax = 256;
 const dialTimeoutMs = 1500;
-/** With more bytes waiting for one end, the relay stops reading from the other. */
+/** Bytes buffered for one side above which the relay stops reading from the other. */
 const waitingBytesMax = 0x4_0000;
 
 /** Returns `deps` for dials to the member `target` through the peer of the link `via`. */
@@ -41,13 +44,13 @@ export class Relay {
   readonly #findAddress: (name: string) => string | undefined;
   #count = 0;
 
-  /** `findAddress` gives the address of a member that this node reaches directly at present. */
+  /** `findAddress` returns the address of a member only if this node currently reaches it directly. */
   constructor(deps: DialDeps, findAddress: (name: string) => string | undefined) {
     this.#deps = deps;
     this.#findAddress = findAddress;
   }
 
-  /** Takes a channel of the kind `relay`. The caller has checked that it comes from a member. */
+  /** Accepts a channel of the kind `relay`. The caller has checked that it comes from a member. */
   accept(incoming: IncomingStream): StreamSink {
     const { clock, connections, hub } = this.#deps;
     const { stream, payload } = incoming;
@@ -88,7 +91,7 @@ export class Relay {
       },
       onDrain: () => to.resume(),
       onClosed: (reason) => {
-        // An end that is paused would never report that it has closed.
+        // A paused connection would never report that it has closed.
         to.resume();
         if (reason === 'ended') to.end();
         else to.destroy();

@@ -2,8 +2,9 @@ import type { Flowable } from 'rsocket-flowable';
 import type { JsFrame, JsStatus, JsTransport, RsocketJs } from './rsocket-js-module.js';
 
 /**
- * The transport that rsocket-js sends and receives frames with. It corrects three faults of version 0.0.27: response metadata lacks its
- * flag, every error code becomes 0x201, and the library sends keep-alives by its own timers, which here never fire.
+ * The transport through which rsocket-js sends and receives frames. It works around three problems of version 0.0.27:
+ * response metadata is missing its flag, every error code becomes 0x201, and the library sends keep-alives on its own
+ * timers, which never fire here.
  */
 export class RsocketJsConnection implements JsTransport {
   readonly #js: RsocketJs;
@@ -12,7 +13,7 @@ export class RsocketJsConnection implements JsTransport {
   readonly #statusListeners = new Set<Listener<JsStatus>>();
   #receiver: Listener<JsFrame> | undefined;
   #isClosed = false;
-  /** The times that SETUP sends. The library itself is given endless ones, so that its timers never fire. */
+  /** The times to send in SETUP. The library itself is given `endlessMs`, so that its timers never fire. */
   times: { readonly keepAliveMs: number; readonly lifetimeMs: number } | undefined;
 
   constructor(js: RsocketJs, onFrame: (bytes: Uint8Array) => void, onClose: () => void) {
@@ -38,7 +39,7 @@ export class RsocketJsConnection implements JsTransport {
     });
   }
 
-  /** Gives a received frame to the library. Throws when the library cannot read it. */
+  /** Passes a received frame to the library. Throws if the library cannot parse it. */
   feed(bytes: Uint8Array): void {
     const { deserializeFrame, BufferEncoders } = this.#js.core;
     const frame = deserializeFrame(toNodeBytes(this.#js, bytes), BufferEncoders);
