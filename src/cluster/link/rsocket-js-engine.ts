@@ -1,12 +1,12 @@
 /**
- * rsocket-js 0.0.27 as a `LinkEngine`. The library runs the streams; this adapter frames, flushes, counts and ends them. It is meant for
- * tests of compatibility and for comparison, not for load. Limits of the library:
- * - it sends no fragments, so a payload above 16 MiB fails, and a long one blocks short ones
- * - a response without an item never ends at the requester
- * - error data is text
- * - stream ids may repeat after 2^30 requests on one connection
- * - it drops items beyond the credit
- * - it joins fragments without a limit and in squared time, so it gets only whole frames
+ * Adapts rsocket-js 0.0.27 to `LinkEngine`. The library runs the streams; this adapter frames, flushes, counts and ends
+ * them. It is meant for compatibility tests and for comparison, not for load. Limitations of the library:
+ * - It sends no fragments, so a payload above 16 MiB fails, and a large one blocks small ones.
+ * - A response without an item never ends at the requester.
+ * - Error data is a string.
+ * - Stream ids may repeat after 2^30 requests on one connection.
+ * - It drops items beyond the credit.
+ * - It reassembles fragments without a limit and in quadratic time, so the adapter passes it only whole frames.
  */
 import { emptyBytes } from '../../base/bytes.js';
 import type { MonotonicMs } from '../../base/clock.js';
@@ -45,6 +45,13 @@ export function rsocketJsEngines(js: RsocketJs): EngineFactory {
   return (deps, options) => new RsocketJsEngine(js, deps, options);
 }
 
+/**
+ * The engine of one connection, driven by `RsocketLink`. It splits received bytes into frames and feeds them to the
+ * library, and buffers the library's frames until `flush`. It handles SETUP and connection errors itself.
+ *
+ * An accepted connection starts in `setup`, is `held` while its owner checks the login, and is then `open`. A dialed
+ * one is `open` after `start`. `closed` is final: nothing more is read or written.
+ */
 class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   readonly counters: RsocketCounters = newCounters();
   readonly link: Link;
@@ -61,11 +68,15 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   #socket: JsSocket | undefined;
   #state: 'setup' | 'held' | 'open' | 'closed' = 'setup';
   #heldSetup: Uint8Array = emptyBytes;
+  /** Streams to notify when backpressure ends. */
   #waiting = new Set<RsocketJsStream>();
   #isRefusing = false;
   #isFlushDue = false;
+  /** Encoded frames that wait for the next flush. */
   #pending: Uint8Array[] = [];
+  /** Total bytes that the library has encoded. */
   #encodedBytes = 0;
+  /** Total bytes written to the connection. Never more than `#encodedBytes`. */
   #handedBytes = 0;
 
   constructor(js: RsocketJs, deps: EngineDeps, options: EngineOptions) {
@@ -209,11 +220,12 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
       stream.onLinkEnd(reason, !stream.isRequester || stream.requestEnd <= this.#handedBytes);
       yield;
     }
-    // Last, so that the streams know the reason before the library reports its own. This also stops the library's timers.
+    // Close the transport last, so that the streams get the real reason before the library reports its own. This also
+    // stops the library's timers.
     this.#wire.close();
   }
 
-  // FrameTarget.
+  // Implementation of `FrameTarget`.
 
   onFrame(bytes: Uint8Array, start: number, end: number): void {
     if (end - start < frame.headerBytes) {
@@ -234,7 +246,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.shut(frame.connectionErrorCodes.connectionError, `a frame of ${length} bytes is too long`);
   }
 
-  // RsocketJsHost.
+  // Implementation of `RsocketJsHost`.
 
   waitForCredit(stream: RsocketJsStream): void {
     this.#waiting.add(stream);
@@ -321,7 +333,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     try {
       this.#wire.feed(bytes);
     } catch {
-      // The library throws when it cannot read a frame. Only this frame is lost.
+      // The library throws when it cannot parse a frame. Only this frame is lost.
       this.#malformed();
     }
   }
@@ -346,7 +358,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     server.start();
   }
 
-  /** Gives a request to its acceptor. */
+  /** Passes a request to its acceptor. */
   readonly #beginStream: BeginStream = (interaction, payload, ends) => this.#begin(interaction, payload, ends);
 
   #begin(interaction: Interaction, payload: JsPayload, ends: JsEnds): RsocketJsStream {
@@ -411,7 +423,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 }
 
-/** Bytes of a frame beside metadata and data: the header, the initial request-n, the length of the metadata, and our tag. */
+/**
+ * Frame overhead in addition to metadata and data: the header, the initial request-n, the metadata length, and the kind
+ * byte.
+ */
 const frameHeadBytes = frame.headerBytes + 4 + frame.metadataLengthBytes + 1;
 
 function withTag(tag: number, metadata: Uint8Array): Uint8Array {

@@ -11,7 +11,7 @@ export interface JsRequest {
   readonly credit: number;
 }
 
-/** Opens a stream of the library and connects it to ours. */
+/** Opens a stream in the library and connects it to `stream`. */
 export function openJsStream(js: RsocketJs, socket: JsSocket, stream: RsocketJsStream, request: JsRequest): void {
   const { payload, credit } = request;
   switch (stream.interaction) {
@@ -47,7 +47,7 @@ function receiveFrom(source: Flowable<JsPayload>, stream: RsocketJsStream, credi
   });
 }
 
-/** The items that this side sends on a channel: first the request, then those of the owner. */
+/** The outgoing items of a channel: first the request, then whatever is sent on `stream`. */
 function sourceOf(js: RsocketJs, stream: RsocketJsStream, first: JsPayload): Flowable<JsPayload> {
   return new js.flowable.Flowable<JsPayload>((subscriber) => {
     let isFirst = true;
@@ -66,7 +66,7 @@ function sourceOf(js: RsocketJs, stream: RsocketJsStream, first: JsPayload): Flo
   });
 }
 
-/** Reads code and message of the ERROR frame, which the library adds to its errors as `source`. */
+/** Converts an error of the library, which carries the code and message of the ERROR frame in `source`. */
 export function toFault(error: Error): StreamFault {
   const source: unknown = Reflect.get(error, 'source');
   const code: unknown = typeof source === 'object' && source !== null ? Reflect.get(source, 'code') : undefined;

@@ -5,14 +5,17 @@ import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
 import { toFault } from './rsocket-js-requester.js';
 import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.js';
 
-/** Gives a request to its acceptor and connects the stream to the library's ends. */
+/** Passes a request to its acceptor, and connects the stream to the library's subscriber and subscription. */
 export type BeginStream = (interaction: Interaction, payload: JsPayload, ends: JsEnds) => RsocketJsStream;
 
-/** The library's ends of a stream that a peer opened. */
+/**
+ * The library's subscriber (`down`, for outgoing items) and subscription (`up`, for incoming items) of a stream that a
+ * peer opened.
+ */
 export interface JsEnds {
   readonly down?: JsSubscriber;
   readonly up?: JsSubscription | undefined;
-  /** Items that may be sent at first. */
+  /** Initial number of items that may be sent. */
   readonly credit: number;
 }
 

@@ -5,7 +5,10 @@ import { PayloadView } from '../../base/payload-view.js';
 import { bytesToText } from '../../base/text.js';
 import type { IncomingStream, Interaction, Link, LinkEnd, Stream, StreamFault, StreamSink } from './api.js';
 
-/** A stream of rsocket-js as `Stream`: two directions, each a subscriber or a subscription of the library. */
+/**
+ * Adapts a stream of rsocket-js to `Stream`. The outgoing direction is a subscriber of the library, and the incoming
+ * one a subscription.
+ */
 export class RsocketJsStream implements Stream, IncomingStream {
   readonly interaction: Interaction;
   readonly isRequester: boolean;
@@ -15,11 +18,14 @@ export class RsocketJsStream implements Stream, IncomingStream {
   isSending = false;
   isReceiving = false;
   sendCredit = 0;
-  /** The request is sent when the connection has taken this count of bytes. */
+  /**
+   * Offset in the connection's output at which the request ends. The request counts as written once the output has
+   * reached it.
+   */
   requestEnd = 0;
-  /** Where this side's items go. */
+  /** The library's subscriber, to which this side's items are sent. */
   down: JsSubscriber | undefined;
-  /** Where the peer's items come from. */
+  /** The library's subscription to the peer's items. */
   up: JsSubscription | undefined;
   readonly #host: RsocketJsHost;
   #isListed = true;
@@ -180,7 +186,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
   }
 }
 
-/** What a stream needs from its engine. */
+/** The engine, as its streams see it. */
 export interface RsocketJsHost {
   readonly link: Link;
   readonly metadataForm: 'scalebus' | 'composite';

@@ -16,38 +16,61 @@ import type { Stranger } from '../../io/transport/stranger-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
-/** Runs one RSocket engine on one connection: passes bytes, flushes, sends keep-alives, and reports the end once. */
+/**
+ * Drives one RSocket engine on one connection: feeds it received bytes, flushes its output, sends keep-alives and
+ * detects silence. `LinkHub` creates one for every dialed or accepted connection.
+ *
+ * States, which only move forward:
+ * - `hello`: the peer is not authenticated. Only handshake streams can be opened, and at most `helloBytesMax` bytes are
+ *   processed.
+ * - `up`: the peer is known, and streams of every kind can be opened.
+ * - `draining`: no new streams in either direction. The link closes after the last one.
+ * - `ended`: final. It can follow any other state.
+ *
+ * The end is reported exactly once, first to the open streams and then to the owner, and never synchronously from one
+ * of their calls. RSocket clients and accounts are throttled by the `ClientScheduler`; peers that have proved the
+ * cluster key are not.
+ */
 export class RsocketLink implements Link, RsocketEffects {
   readonly id: number;
   readonly isDialer: boolean;
   readonly connection: InnerConnection;
   readonly engine: LinkEngine;
-  /** The place of an accepted connection until its hello is over. */
+  /** The entry of an accepted connection in the limit of unauthenticated clients, until its handshake ends. */
   stranger: Stranger | undefined;
   readonly #owner: LinkOwner;
   readonly #clock: Clock;
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
   readonly #unread: UnreadBytes | undefined;
-  /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make space. */
+  /**
+   * Tracks the output that an RSocket client or account has not read, and may close the link to free memory. Never set
+   * for a peer with the cluster key.
+   */
   #reader: SlowReader | undefined;
   readonly #scheduler: ClientScheduler;
-  /** Only for an accepted connection, and no longer once it has proved the cluster key. */
+  /** Throttles the input of an accepted connection. Removed once the peer has proved the cluster key. */
   #intake: FrameIntake | undefined;
   #peer: LinkPeer;
   #state: 'hello' | 'up' | 'draining' | 'ended' = 'hello';
+  /** When data last arrived, moved forward by any time in which this process was blocked or not reading. */
   #heardAt: MonotonicMs;
+  /** Silence after which the link ends: the larger of the local option and the value in the peer's SETUP. */
   #lifetimeMs: number;
   #cancelTick: CancelTimer | undefined;
+  /** The reason passed to `close`, to be reported when the engine has ended. */
   #closing: LinkEnd | undefined;
   #end: EngineEnd | undefined;
   #receivedBytes = 0;
   #wasHeard = false;
-  /** The login in SETUP is being decided. */
+  /** True while the login in SETUP is being checked. */
   #awaitsLogin = false;
-  /** What the last read has brought beyond `helloBytesMax` meanwhile. While it exists, the connection is paused. */
+  /**
+   * Bytes beyond `helloBytesMax` that arrived while the login is being checked. While this is set, the connection is
+   * paused.
+   */
   #excess: Uint8Array | undefined;
-  /** Reason of the end that follows when a draining link has no more streams. */
+  /** The reason with which a draining link closes after its last stream. */
   #drainReason: LinkEnd = 'replaced';
 
   constructor(deps: LinkDeps) {
@@ -93,7 +116,7 @@ export class RsocketLink implements Link, RsocketEffects {
     return this.#peer;
   }
 
-  /** The peer is an RSocket client or an account, and has logged in. */
+  /** True if the peer is an RSocket client or an account, and has logged in. */
   #isClient(): boolean {
     const peer = this.#peer;
     return !this.isDialer && peer !== unknownPeer && (peer.role === 'stock' || peer.account !== undefined);
@@ -103,7 +126,7 @@ export class RsocketLink implements Link, RsocketEffects {
     return this.#state === 'up';
   }
 
-  /** The connection is over. Its end may not have been reported yet. */
+  /** True if the link has ended. That may not have been reported yet. */
   get isEnded(): boolean {
     return this.#state === 'ended';
   }
@@ -121,17 +144,17 @@ export class RsocketLink implements Link, RsocketEffects {
     return this.#end;
   }
 
-  /** All bytes that came on this connection. */
+  /** Total bytes received on this connection. */
   get receivedBytes(): number {
     return this.#receivedBytes;
   }
 
-  /** Time since the last bytes came. */
+  /** Time since data last arrived. */
   get quietMs(): number {
     return this.#clock.now() - this.#heardAt;
   }
 
-  /** Says whether bytes came since the last call. */
+  /** True if data arrived since the last call. */
   takeHeardFlag(): boolean {
     const wasHeard = this.#wasHeard;
     this.#wasHeard = false;
@@ -140,12 +163,12 @@ export class RsocketLink implements Link, RsocketEffects {
 
   open(request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     if (this.#state !== 'up') return 'down';
-    // An RSocket peer that is no node knows no kinds: its metadata is sent unchanged.
+    // An RSocket peer that is not a node does not know kind bytes, so its metadata is sent unchanged.
     const tag = this.#peer.role === 'stock' ? -1 : kindBytes[request.kind];
     return this.engine.open(tag, request, sink);
   }
 
-  /** Opens a stream of hello, before the link is up. */
+  /** Opens a handshake stream, before the link is up. */
   openEarly(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     return this.#state === 'hello' ? this.engine.open(tag, request, sink) : 'down';
   }
@@ -180,7 +203,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#closeIfDrained();
   }
 
-  /** The peer gets `why` in place of the reason. */
+  /** Closes the link. If `why` is given, the peer gets it in the ERROR frame instead of `reason`. */
   close(reason: LinkEnd, why?: string): void {
     if (this.#state === 'ended') return;
     if (reason === 'silent' || reason === 'reset') {
@@ -194,7 +217,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.engine.shut(reason === 'protocol' || isCut ? connectionError : connectionClose, why ?? reason);
   }
 
-  // RsocketEffects.
+  // Implementation of `RsocketEffects`.
 
   flushSoon(isLone = false): void {
     const clock = this.#clock;
@@ -216,7 +239,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   onMetadataPush(): void {
-    // No scalebus peer sends it, and that of an RSocket client has no meaning here.
+    // Scalebus peers never send METADATA_PUSH, and one from an RSocket client has no meaning here.
     this.engine.counters.ignored += 1;
   }
 
@@ -253,13 +276,16 @@ export class RsocketLink implements Link, RsocketEffects {
       this.#receive(now, bytes);
       return;
     }
-    // One read can bring SETUP and much more.
+    // One read can contain SETUP and much more, so process the allowed part first.
     const allowedBytes = Math.max(0, bytes.length - excessBytes);
     this.#receive(now, bytes.subarray(0, allowedBytes));
     this.#onExcess(now, bytes.subarray(allowedBytes));
   }
 
-  /** RSocket does not confirm a login, so a client cannot know when it may send more. The deadline of hello ends its wait. */
+  /**
+   * Handles bytes beyond `helloBytesMax`. RSocket does not confirm a login, so a client cannot know when it may send
+   * more: it is paused rather than closed, until the handshake timeout at the latest.
+   */
   #onExcess(now: MonotonicMs, bytes: Uint8Array): void {
     if (this.#state !== 'hello') this.#receive(now, bytes);
     else if (this.#awaitsLogin && this.#excess === undefined) {
@@ -268,7 +294,7 @@ export class RsocketLink implements Link, RsocketEffects {
     } else this.#finish('protocol', true);
   }
 
-  /** Returns the bytes that lie before those which come now. */
+  /** Resumes a connection that `#onExcess` paused. Returns the excess bytes, which precede any new ones. */
   #resume(): Uint8Array | undefined {
     const excess = this.#excess;
     this.#excess = undefined;
@@ -286,7 +312,10 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onMoved();
   }
 
-  /** After a graceful close of the link, the connection still sends what it has. */
+  /**
+   * Updates the count of bytes that the peer has not read. After a graceful close, the connection still sends what it
+   * has buffered.
+   */
   #countUnread(): void {
     this.#reader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
   }
@@ -313,7 +342,10 @@ export class RsocketLink implements Link, RsocketEffects {
     else this.#intake.afterWaiting(finish);
   }
 
-  /** All links of a node tick at the same moments, so that an idle node wakes up once for all of them. */
+  /**
+   * Schedules the next tick. All links of a node tick at the same moments, so that an idle node wakes up once for all
+   * of them.
+   */
   #tickLater(): void {
     const now = this.#clock.now();
     const { keepAliveMs } = this.#options;
@@ -323,13 +355,14 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /**
-   * Time in which this process was blocked does not count as silence of the peer. So a late tick moves `#heardAt` by its delay, and the
-   * decision waits until the end of the turn, when bytes that waited in the socket have usually been read.
+   * Checks for silence and sends a KEEPALIVE if one is due. Time in which this process was blocked does not count as
+   * silence, so a late tick moves `#heardAt` by its delay. The decision waits until the end of the turn, when bytes
+   * waiting in the socket have normally been read.
    */
   #tick(due: MonotonicMs): void {
     const now = this.#clock.now();
     this.#heardAt = after(this.#heardAt, Math.min(now - due, now - this.#heardAt));
-    // A peer that is not read is not silent.
+    // A peer does not count as silent while this side has paused reading.
     if (this.#excess !== undefined || this.#intake?.isWaiting === true) this.#heardAt = now;
     const lastHeard = this.#heardAt;
     if (now - lastHeard > this.#lifetimeMs) {
@@ -337,14 +370,18 @@ export class RsocketLink implements Link, RsocketEffects {
         if (this.#heardAt === lastHeard) this.#finish('silent', true);
       });
     }
-    // An RSocket server expects KEEPALIVE from its client. Between two nodes one side is enough, because the other answers.
+    // An RSocket server expects KEEPALIVE from its client. Between two nodes one side is enough, because the other
+    // responds.
     const isWanted = this.#peer.role === 'stock' ? this.isDialer : now - lastHeard > this.#options.keepAliveMs / 2;
     if (isWanted) this.engine.keepAlive();
     this.#owner.onTick(this);
     this.#tickLater();
   }
 
-  /** Ends the link. Streams and the owner learn it after this turn, so never inside a call of theirs. */
+  /**
+   * Ends the link, and with `isDead` also destroys the connection. The streams and the owner are notified after this
+   * turn, so never inside one of their own calls.
+   */
   #finish(reason: LinkEnd, isDead: boolean): void {
     if (this.#state === 'ended') return;
 
@@ -353,7 +390,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#cancelTick?.();
     this.engine.freeze();
     if (isDead) this.connection.destroy();
-    // The end of the connection lies behind its unread bytes.
+    // Resume reading: a paused connection would never get past its unread bytes to the end.
     this.#resume();
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
@@ -369,7 +406,6 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 }
 
-/** What a link needs. */
 export interface LinkDeps {
   readonly id: number;
   readonly isDialer: boolean;
@@ -380,7 +416,10 @@ export interface LinkDeps {
   readonly scheduler: ClientScheduler;
   readonly unread?: UnreadBytes | undefined;
   readonly options: LinkOptions;
-  /** When in each keep-alive period the links of this node tick. It differs between nodes, so that they do not all send at once. */
+  /**
+   * Offset of this node's ticks within the keep-alive period. It differs between nodes, so that they do not all send at
+   * the same time.
+   */
   readonly tickPhaseMs: number;
   readonly createEngine: EngineFactory;
 }
@@ -390,11 +429,11 @@ export interface LinkOwner {
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal;
   onRequest(link: RsocketLink, stream: IncomingStream): StreamSink;
   onCallbackFailed(link: RsocketLink, error: unknown): void;
-  /** Bytes went in or out: something may have become idle. */
+  /** Bytes were sent or received, so the link may have become idle. */
   onMoved(): void;
-  /** Once in each keep-alive period. */
+  /** Called once per keep-alive period. */
   onTick(link: RsocketLink): void;
-  /** The link ended and its streams know. Called once. */
+  /** Called once, after the link has ended and its streams were notified. */
   onEnded(link: RsocketLink, reason: LinkEnd): void;
 }
 

@@ -6,18 +6,21 @@ import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/tra
 import { type Stream, streamErrorCodes, type StreamSink } from './api.js';
 
 const itemBytesMax = 0x4000;
-/** Items that the other side may send ahead. So each direction holds at most 1 MiB. */
+/** Credit window of a tunnelled connection, in items. Each direction therefore buffers at most 1 MiB. */
 export const windowItems = 64;
 
-/** Lets a dial be given up as long as the other side has not got its next bytes. */
+/** Allows a relayed dial to be aborted until its next bytes are written to the other side. */
 export interface DialGuard {
-  /** The first answer is held back for this long. */
+  /** How long the first received bytes are delayed. */
   readonly holdMs: number;
-  /** Asked before each write. False destroys the connection instead. */
+  /** Called before each write. If it returns false, the connection is destroyed instead. */
   mayWrite(): boolean;
 }
 
-/** A connection whose bytes travel as the items of a channel. A reader that pauses gives no more credit, which slows the writer down. */
+/**
+ * A connection whose bytes are tunnelled as the items of an RSocket channel. A paused reader grants no more credit,
+ * which slows the writer down.
+ */
 export class StreamConnection implements Connection, StreamSink {
   readonly remote: string;
   readonly certificate = undefined;
@@ -31,6 +34,7 @@ export class StreamConnection implements Connection, StreamSink {
   #end: ConnectionEnd | undefined;
   #takenItems = 0;
   #isPaused = false;
+  /** State of the guard's delay, which starts with the first received bytes. */
   #hold: 'due' | 'running' | 'over';
 
   constructor(clock: Clock, remote: string, guard?: DialGuard) {
@@ -40,7 +44,7 @@ export class StreamConnection implements Connection, StreamSink {
     this.remote = remote;
   }
 
-  /** Sets the channel whose sink this is. Its other side MUST get `windowItems` as its first credit. */
+  /** Sets the channel whose sink this is. Its other side MUST get `windowItems` as its initial credit. */
   attach(stream: Stream): void {
     this.#stream = stream;
   }
@@ -86,7 +90,7 @@ export class StreamConnection implements Connection, StreamSink {
     this.#close('destroyed');
   }
 
-  // StreamSink.
+  // Implementation of `StreamSink`.
 
   onNext(payload: PayloadView): void {
     const bytes = payload.data();
@@ -152,7 +156,7 @@ export class StreamConnection implements Connection, StreamSink {
     handlers.onClosed(this.#end);
   }
 
-  /** A graceful close is reported after the bytes before it. */
+  /** Closes the connection. A graceful close is reported only after all received bytes are delivered. */
   #close(end: ConnectionEnd): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';

@@ -19,7 +19,7 @@ export class StreamDrain {
     return this.#until(() => this.#isIdle(kinds), timeoutMs);
   }
 
-  /** Resolves true when the condition holds, or false after the longest time that a connection takes to end. */
+  /** Resolves true when the condition holds, or false after `endingMaxMs`. */
   ended(condition: () => boolean): Promise<boolean> {
     return this.#until(condition, endingMaxMs);
   }
@@ -33,5 +33,8 @@ export class StreamDrain {
   }
 }
 
-/** Closed connections are reported within one turn; the limit is for a process that is blocked. */
+/**
+ * Timeout for connections to end. Closed connections are reported within one turn, so it only matters if the process is
+ * blocked.
+ */
 const endingMaxMs = 5000;

@@ -13,7 +13,7 @@ export const kindBytes: Readonly<Record<StreamKind, number>> = {
   clock: 9,
 };
 
-/** The kind byte of hello. Nothing else is accepted before hello has ended. */
+/** The kind byte of the handshake. No other kind is accepted before the handshake has ended. */
 export const helloByte = 0;
 
 /** Returns the name of the kind of a byte, or `undefined` if this build does not know it. */

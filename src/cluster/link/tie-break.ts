@@ -1,18 +1,19 @@
 import type { NodeId } from '../../base/ids.js';
 
 /**
- * Decides which of two connections between a pair of nodes stays. When both nodes dial at once, the dial of the smaller name wins. The
- * winner does not refuse the other hello at once: it holds it until its own dial has ended, so that a failed dial costs no time. A hello
- * that insists comes from a node that has lost its end of the link: it replaces the present link.
+ * Decides which of two connections between a pair of nodes stays. When both nodes dial concurrently, the dial of the
+ * smaller name wins. The winner does not refuse the other hello immediately: it holds it until its own dial has ended,
+ * so that a failed dial costs no time. A hello with `insists`, such as from a node that has lost its side of the link,
+ * replaces the current link.
  *
- *     present link                  hello of         verdict
- *     none                          any, no own dial 'take'
- *     none                          larger, own dial 'hold', unless it insists
- *     none                          smaller, own dial 'take'
- *     older epoch                   any              'replace'
- *     newer epoch                   any              'stale'
- *     same epoch                    smaller          'replace'
- *     same epoch                    larger           'duplicate', unless it insists
+ *     current link   sender's name   own dial running   verdict
+ *     none           any             no                 'take'
+ *     none           larger          yes                'hold', or 'take' if it insists
+ *     none           smaller         yes                'take'
+ *     older epoch    any             any                'replace'
+ *     newer epoch    any             any                'stale'
+ *     same epoch     smaller         any                'replace'
+ *     same epoch     larger          any                'duplicate', or 'replace' if it insists
  */
 export function judgeHello(self: NodeId, hello: HelloClaim, present: PresentLink): HelloVerdict {
   const { linkEpoch, knownEpoch } = present;
@@ -22,23 +23,23 @@ export function judgeHello(self: NodeId, hello: HelloClaim, present: PresentLink
   return linkEpoch < hello.epoch || helloWins ? 'replace' : 'duplicate';
 }
 
-/** Says whether the dial of `name` wins over that of `other`. */
+/** True if the dial of `name` wins over that of `other`. */
 export function isWinner(name: string, other: string): boolean {
   return name < other;
 }
 
-/** What the other node says in its hello. */
+/** The fields of the other node's hello that the tie-break uses. */
 export interface HelloClaim extends NodeId {
   readonly insists: boolean;
 }
 
-/** What this node knows about the other. */
+/** This node's current state towards the other node. */
 export interface PresentLink {
   /** The peer's epoch on the link that is up; `undefined` without a link. */
   readonly linkEpoch: number | undefined;
   /** The peer's epoch in the membership. */
   readonly knownEpoch: number | undefined;
-  /** This node is dialing the other. */
+  /** True if this node is dialing the other. */
   readonly isDialing: boolean;
 }
 

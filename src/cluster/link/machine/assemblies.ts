@@ -3,12 +3,15 @@ import { Assembly } from './assembly.js';
 import type { EngineOptions } from './rsocket-options.js';
 import type { SlabPool } from './send-buffer.js';
 
-/** A stream, as far as its unfinished payload goes. */
+/** The part of a stream that holds its partly received payload. */
 export interface AssemblyPlace {
   assembly: Assembly | undefined;
 }
 
-/** All unfinished payloads of one connection. Limits the size of each payload, of its metadata, and of all payloads together. */
+/**
+ * Reassembles the fragmented payloads of one connection. Limits the size of each payload, of its metadata, and of all
+ * payloads together.
+ */
 export class Assemblies {
   #options: EngineOptions;
   readonly #pool: SlabPool;
@@ -24,7 +27,7 @@ export class Assemblies {
     return this.#bytes;
   }
 
-  /** Lowers the limit of one payload, and that of all to twice as much. */
+  /** Lowers the limit for one payload, and the total limit to twice that. */
   limit(payloadMaxBytes: number): void {
     const options = this.#options;
     this.#options = {
@@ -34,7 +37,10 @@ export class Assemblies {
     };
   }
 
-  /** The sender announced the length of a payload, after its first fragment. Memory for it is allocated later, within the limits. */
+  /**
+   * Records the payload length that the sender announced after the first fragment. The memory is allocated later,
+   * within the limits.
+   */
   announce(stream: AssemblyPlace, length: number): boolean {
     if (stream.assembly === undefined || length < 1) return false;
     stream.assembly.announced = length;
@@ -55,7 +61,7 @@ export class Assemblies {
     const assembly = (stream.assembly ??= new Assembly(this.#pool, 0));
     if (assembly.announced > 0 && this.#mayAllocate(assembly)) assembly.allocateAnnounced();
     const isAdded = assembly.add(fragment);
-    // The announced length stays allocated even if this fragment is refused; `take` subtracts all of it.
+    // The announced length stays allocated even if this fragment is rejected; `take` subtracts all of it.
     this.#bytes += assembly.heldBytes - before;
     if (!isAdded) return 'malformed';
     assembly.flags |= flags;
@@ -77,5 +83,5 @@ export class Assemblies {
   }
 }
 
-/** Most announced bytes that are allocated for each received byte. */
+/** Maximum ratio of announced to received bytes at which the announced length is allocated. */
 const announcedTimesMax = 256;

@@ -11,8 +11,9 @@ import type { SlabPool } from './send-buffer.js';
 export class Assembly {
   readonly #pool: SlabPool;
   #chunks: Uint8Array[] = [];
+  /** The final buffer, once it was allocated for the announced length. `#chunks` is then empty. */
   #whole: Uint8Array | undefined;
-  /** Bytes used of the last chunk. */
+  /** Bytes used in the last chunk. */
   #used = 0;
   #metadataBytes = 0;
   #length = 0;
@@ -66,7 +67,7 @@ export class Assembly {
   show(view: PayloadView): PayloadView {
     let whole = this.#whole;
     if (whole === undefined) this.#join((whole = new Uint8Array(this.#length)));
-    // Less was sent than announced: cut the unused end off.
+    // Fewer bytes arrived than were announced, so trim the buffer.
     else if (this.#length < whole.length) whole = whole.slice(0, this.#length);
     view.set(whole, 0, this.#metadataBytes, this.#length);
     view.isOwned = true;

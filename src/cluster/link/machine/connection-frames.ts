@@ -6,30 +6,33 @@ import * as frame from './frame.js';
 import { decodeSetup, isSetupRefusal } from './setup.js';
 import type { RsocketCounters } from './stream.js';
 
-/** What `ConnectionFrames` needs from the engine. */
+/** The engine, as `ConnectionFrames` sees it. */
 export interface ConnectionHost {
   readonly view: PayloadView;
   readonly counters: RsocketCounters;
-  /** Scalebus peers have `scalebus`. */
+  /** `scalebus` for scalebus peers, `composite` for other RSocket peers. */
   readonly metadataForm: 'scalebus' | 'composite';
   readonly streamCount: number;
-  /** A frame of the peer was read before this one. */
+  /** True if a frame from the peer was read before the current one. */
   readonly isAnswered: boolean;
-  /** The peer's SETUP is accepted, or waits for the owner's decision. */
+  /** Opens the connection after the peer's SETUP, or with `waits` holds it until the owner has decided. */
   beginOpen(waits: boolean): void;
   /** Sends an ERROR and ends the connection. */
   shut(code: number, text: string): void;
   /** The peer ended the connection with an ERROR. */
   endByPeer(code: number, text: string): void;
-  /** The peer answered a probe of this side. */
+  /** The peer echoed a flow-control probe of this side. */
   onProbe(probe: number): void;
-  /** Sends these bytes back to the peer. */
+  /** Responds to a KEEPALIVE by echoing its data. */
   answerKeepAlive(data: Uint8Array): void;
   /** Counts a frame that cannot be read. */
   onMalformed(): void;
 }
 
-/** Handles the frames of the connection itself (stream 0). The answers to illegal frames are listed at the top of `rsocket-engine.ts`. */
+/**
+ * Handles the frames of the connection itself (stream 0). The responses to illegal frames are listed at the top of
+ * `rsocket-engine.ts`.
+ */
 export class ConnectionFrames {
   readonly #host: ConnectionHost;
   readonly #effects: RsocketEffects;
@@ -116,13 +119,13 @@ export class ConnectionFrames {
     }
     const code = frame.readI32(bytes, at);
     const { connectionError, connectionClose } = frame.connectionErrorCodes;
-    // SETUP and RESUME errors are for a client that waits for its first answer only (Handling the Unexpected).
+    // SETUP and RESUME errors only apply to a client that has received no frame yet (Handling the Unexpected).
     if (code < connectionError && (!this.#isClient || this.#host.isAnswered)) {
       this.#host.counters.ignored += 1;
       return;
     }
-    // After CONNECTION_CLOSE both sides wait for open streams (Error Codes). Streams between scalebus peers are long-lived, so these
-    // wait before they send it.
+    // After CONNECTION_CLOSE both sides wait for open streams (Error Codes). Scalebus peers have long-lived streams, so
+    // they instead wait before they send it.
     if (code === connectionClose && this.#host.metadataForm === 'composite' && this.#host.streamCount > 0) {
       this.#effects.onPeerClosing();
       return;
@@ -131,7 +134,6 @@ export class ConnectionFrames {
   }
 }
 
-/** The parts of the engine that `ConnectionFrames` uses. */
 export interface ConnectionParts {
   readonly effects: RsocketEffects;
 
@@ -140,5 +142,5 @@ export interface ConnectionParts {
 
 const endTextMaxBytes = 256;
 
-/** Most bytes of a KEEPALIVE that are sent back. Other libraries send a few bytes, our probes have four. */
+/** Maximum KEEPALIVE data that is echoed. Other libraries send a few bytes, and scalebus probes have four. */
 const echoMaxBytes = 1024;

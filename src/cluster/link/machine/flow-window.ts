@@ -1,45 +1,55 @@
 /**
- * Limits how many bytes of long payloads are sent before the peer has read them. Without a limit, megabytes wait in the buffers of both
- * operating systems, and a short call that is written after them waits for all of them. So this side regularly sends a probe: a KEEPALIVE
- * with a number as data, which the peer must return (KEEPALIVE Frame). Only a window of bytes may be sent after the last returned probe.
+ * Flow control for large payloads: limits how many of their bytes are sent before the peer has read them. Without a
+ * limit, megabytes wait in the socket buffers of both sides, and a small call written after them waits for all of them.
+ * So this side regularly sends a probe: a KEEPALIVE with a number as data, which the peer must echo (KEEPALIVE Frame).
+ * Only one window of bytes may be sent beyond the last echoed probe.
  *
- * The window is twice the number of bytes that the network delivers in its shortest round trip, within limits, so that a distant peer still
- * gets the full rate. The smallest window is short while short frames use the same connection, and 16 times longer otherwise, because a
- * short window costs a large payload a tenth more processor time.
+ * The window is twice the bandwidth-delay product at the shortest round trip seen, within limits, so that a distant
+ * peer still gets the full rate. The minimum window is small while small frames share the connection, and 16 times
+ * larger otherwise, because a small window costs a large payload a tenth more CPU time.
  */
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /** The window of one connection. */
 export class FlowWindow {
-  /** The peer answers probes; otherwise there is no limit. */
+  /** True if the peer echoes probes. Otherwise there is no limit. */
   isOn = false;
   readonly #sharedWindowBytes: number;
+  /**
+   * Ring of the values of `#written` at each probe. `#sentAt` and `#answeredThen` are parallel to it, and hold the time
+   * and `#answered` at that probe.
+   */
   readonly #ends = new Float64Array(probesMax);
   readonly #sentAt = new Float64Array(probesMax);
   readonly #answeredThen = new Float64Array(probesMax);
+  /** Twice the estimated bandwidth-delay product. */
   #deliveredBytes = 0;
+  /** Total bytes of large payloads written. */
   #written = 0;
-  /** The connection counts as shared with short frames until `#written` reaches this. */
+  /** The connection counts as shared with small frames until `#written` reaches this. */
   #sharedUntil = 0;
+  /** Value of `#written` at the last echoed probe. The peer has read this many bytes. */
   #answered = 0;
+  /** Value of `#written` at the last probe sent. */
   #probedBytes = 0;
   #lastSent = 0;
   #lastAnswered = 0;
+  /** Shortest round trip seen. */
   #roundTripMs = Infinity;
 
-  /** `sharedWindowBytes`: the smallest window while short frames use the connection too. */
+  /** `sharedWindowBytes` is the minimum window while small frames share the connection. */
   constructor(sharedWindowBytes: number) {
     this.#sharedWindowBytes = sharedWindowBytes;
   }
 
-  /** Bytes of long payloads that may be sent before the peer has read them. */
+  /** Bytes of large payloads that may be sent before the peer has read them. */
   get windowBytes(): number {
     return Math.min(windowMaxBytes, Math.max(this.#windowMinBytes, this.#deliveredBytes));
   }
 
   /**
-   * Says whether more of long payloads may be written now. If not, the answer to a probe will allow it. Bytes after the last probe do not
-   * count: after the window became shorter they could fill it, and no answer would ever come for them.
+   * True if more bytes of large payloads may be written now. If not, an echoed probe will allow it. Bytes after the
+   * last probe do not count: they could fill a window that has shrunk, and no echo would ever release them.
    */
   get isOpen(): boolean {
     return !this.isOn || this.#probedBytes - this.#answered < this.windowBytes;
@@ -49,12 +59,12 @@ export class FlowWindow {
     return this.#written < this.#sharedUntil ? this.#sharedWindowBytes : this.#sharedWindowBytes * aloneTimes;
   }
 
-  /** A short frame was written. */
+  /** Records that a small frame was written. */
   onShortFrame(): void {
     this.#sharedUntil = this.#written + sharedBytes;
   }
 
-  /** Bytes of long payloads were written. Returns the number of the probe to send now, or 0 for none. */
+  /** Records written bytes of large payloads. Returns the number of the probe to send now, or 0 for none. */
   onWritten(now: MonotonicMs, byteCount: number): number {
     if (!this.isOn) return 0;
     this.#written += byteCount;
@@ -68,7 +78,7 @@ export class FlowWindow {
     return this.#lastSent;
   }
 
-  /** The peer answered a probe. Unknown and repeated answers change nothing. */
+  /** Handles the echo of a probe. Unknown and repeated echoes are ignored. */
   onAnswer(now: MonotonicMs, probe: number): void {
     if (probe <= this.#lastAnswered || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
     const slot = probe % probesMax;
@@ -82,12 +92,12 @@ export class FlowWindow {
   }
 }
 
-/** The smallest window is this many times longer while no short frames use the connection. */
+/** Factor by which the minimum window grows while no small frames share the connection. */
 const aloneTimes = 16;
-/** Bytes of long payloads after the last short frame until the connection no longer counts as shared. */
+/** Bytes of large payloads after the last small frame until the connection no longer counts as shared. */
 const sharedBytes = 4_194_304;
 const windowMaxBytes = 16_777_216;
-/** Probes in the smallest window, so that an answer comes before the window is full. */
+/** Probes per minimum window, so that an echo arrives before the window is full. */
 const probesPerWindow = 4;
-/** Most probes without an answer: twice as many as the largest window needs. */
+/** Maximum outstanding probes: twice as many as the largest window needs. */
 const probesMax = 512;

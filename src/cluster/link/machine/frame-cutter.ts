@@ -1,15 +1,15 @@
 const lengthBytes = 3;
 
-/** Finds the ends of frames in a byte stream, without reading the frames. It MUST see every byte once. */
+/** Finds frame boundaries in a byte stream, without parsing the frames. It MUST see every byte exactly once. */
 export class FrameCutter {
-  /** The bytes of the length field that have come, and their value. */
+  /** Bytes of the current length field received so far. `#length` is their value. */
   #have = 0;
   #length = 0;
   #bodyLeft = 0;
 
   /**
-   * Takes the bytes up to the end of the next `framesMax` frames, or of the frame that reaches `enoughBytes`, or all. Returns their number, and that of
-   * the frames that end in them.
+   * Consumes bytes up to the end of `framesMax` frames, the end of the frame that reaches `enoughBytes`, or the end of
+   * the input, whichever comes first. Returns the number of bytes, and of the frames that end in them.
    */
   cut(
     bytes: Uint8Array,

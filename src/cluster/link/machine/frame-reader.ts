@@ -2,11 +2,12 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { readU24 } from './frame.js';
 
 /**
- * Splits a byte stream into frames. A frame that lies whole in a chunk is not copied. A frame that two chunks share is copied: a short one
- * into a buffer that is reused, a very long one into a buffer of its exact size. The length is checked before anything is allocated.
+ * Splits a byte stream into frames. A frame that lies entirely within one chunk is not copied. A frame that spans
+ * chunks is copied: a small one into a reused buffer, a very large one into a buffer of its exact size. The length is
+ * checked before anything is allocated.
  */
 export class FrameReader {
-  /** Longest frame that is accepted. The owner raises it when the peer has proved itself. */
+  /** Largest frame that is accepted. The owner raises it once the peer is authenticated. */
   frameMaxBytes: number;
   #scratch: Uint8Array = emptyBytes;
   #partial: Uint8Array = emptyBytes;
@@ -26,12 +27,12 @@ export class FrameReader {
     else if (this.#state === 'held') this.#hold(chunk, out);
   }
 
-  /** Reports no more frames until `release`. Bytes that come meanwhile are copied, up to `frameMaxBytes`. */
+  /** Stops reporting frames until `release`. Bytes that arrive meanwhile are copied, up to `frameMaxBytes`. */
   hold(): void {
     if (this.#state === 'reading') this.#state = 'held';
   }
 
-  /** Continues with the bytes that came since `hold`. */
+  /** Resumes with the bytes that arrived since `hold`. */
   release(out: FrameTarget): void {
     if (this.#state !== 'held') return;
     this.#state = 'reading';
@@ -49,7 +50,7 @@ export class FrameReader {
     this.#scratch = emptyBytes;
   }
 
-  /** Reads the frames that lie whole in the chunk. Returns the offset after the last one. */
+  /** Reads the frames that lie entirely within the chunk. Returns the offset after the last one. */
   #readWhole(chunk: Uint8Array, start: number, out: FrameTarget): number {
     const end = chunk.length;
     let at = start;
@@ -87,7 +88,7 @@ export class FrameReader {
     return at + part;
   }
 
-  /** Keeps the incomplete frame at the end of the chunk. */
+  /** Buffers the incomplete frame at the end of the chunk. */
   #keep(chunk: Uint8Array, at: number, out: FrameTarget): void {
     if (at >= chunk.length) return;
     const rest = chunk.subarray(at);
@@ -102,7 +103,7 @@ export class FrameReader {
     this.#have = rest.length;
   }
 
-  /** Makes `#partial` long enough for a frame of `length`, or refuses it. */
+  /** Grows `#partial` for a frame of `length`. Returns false, and stops the reader, if the frame is too large. */
   #fits(length: number, out: FrameTarget): boolean {
     if (length > this.frameMaxBytes) {
       this.#refuse(length, out);
@@ -141,10 +142,12 @@ export class FrameReader {
 export interface FrameTarget {
   /** One frame without its length field. The bytes are valid only during the call. */
   onFrame(bytes: Uint8Array, start: number, end: number): void;
-  /** A frame, or the bytes that came since `hold`, are longer than the limit. The reader has stopped. */
+  /** A frame, or the bytes that arrived since `hold`, exceed the limit. The reader has stopped. */
   onOversize(length: number): void;
 }
 
-/** First and largest size of the buffer that is reused for incomplete frames. The largest holds a fragment of 64 KiB. */
+/**
+ * Initial and maximum size of the buffer that is reused for incomplete frames. The maximum fits a fragment of 64 KiB.
+ */
 const scratchBytes = 4096;
 const scratchMaxBytes = 67_584;

@@ -91,5 +91,5 @@ export class FrameWriter {
   }
 }
 
-/** Most bytes of an ERROR's data that are sent. */
+/** Maximum bytes of an ERROR's data that are sent. */
 export const errorDataMaxBytes = 16_384;

@@ -1,5 +1,5 @@
 /**
- * RSocket 1.0 frames: numbers and header bytes.
+ * RSocket 1.0 frames: their constants and header encoding.
  *
  *     0                   1                   2                   3
  *     0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1
@@ -11,7 +11,8 @@
  *    |Frame Type |I|M|     Flags     |  depends on the type          (Frame Header Format)
  *    +-----------+-+-+---------------+-------------------------------+
  *
- * Bytes are stored one by one, which takes a tenth of the time of `writeUIntBE`.
+ * Bytes are stored one by one, which takes a tenth of the time of `writeUIntBE`. Titles in parentheses, here and in the
+ * rest of the engine, are sections of the RSocket specification.
  */
 
 // Frame Types
@@ -21,27 +22,27 @@ export const typeSetup = 0x01;
 export const typeLease = 0x02;
 /** KEEPALIVE shows that the sender is alive. */
 export const typeKeepAlive = 0x03;
-/** REQUEST_RESPONSE asks for one item. */
+/** REQUEST_RESPONSE requests one item. */
 export const typeRequestResponse = 0x04;
-/** REQUEST_FNF asks for nothing. */
+/** REQUEST_FNF (fire-and-forget) expects no response. */
 export const typeRequestFnf = 0x05;
-/** REQUEST_STREAM asks for items. */
+/** REQUEST_STREAM requests a stream of items. */
 export const typeRequestStream = 0x06;
-/** REQUEST_CHANNEL asks for items and offers some. */
+/** REQUEST_CHANNEL opens a stream of items in both directions. */
 export const typeRequestChannel = 0x07;
-/** REQUEST_N allows more items. */
+/** REQUEST_N grants credit for more items. */
 export const typeRequestN = 0x08;
-/** CANCEL wants no more items. */
+/** CANCEL stops the other side's items. */
 export const typeCancel = 0x09;
 /** PAYLOAD carries an item, the end of a direction, or a fragment. */
 export const typePayload = 0x0a;
 /** ERROR ends a stream, or the connection on stream 0. */
 export const typeError = 0x0b;
-/** METADATA_PUSH tells the other side something about the connection. */
+/** METADATA_PUSH carries metadata about the whole connection. */
 export const typeMetadataPush = 0x0c;
 /** RESUME continues an earlier connection; not supported. */
 export const typeResume = 0x0d;
-/** RESUME_OK answers RESUME; never expected. */
+/** RESUME_OK is the response to RESUME; never expected. */
 export const typeResumeOk = 0x0e;
 /** EXT, frames of extensions. */
 export const typeExt = 0x3f;
@@ -56,22 +57,22 @@ export const flagIgnore = 0x200;
 export const flagMetadata = 0x100;
 /** F: more fragments follow. */
 export const flagFollows = 0x80;
-/** R of SETUP: resume is wanted. */
+/** R of SETUP: the client requests resumption. */
 export const flagResume = 0x80;
-/** R of KEEPALIVE: answer it. */
+/** R of KEEPALIVE: the receiver must respond. */
 export const flagRespond = 0x80;
 /** C: the direction ends with this frame. */
 export const flagComplete = 0x40;
-/** L of SETUP: leases are wanted. */
+/** L of SETUP: the client requests leases. */
 export const flagLease = 0x40;
 /** N: the frame carries an item. */
 export const flagNext = 0x20;
 
-/** Frame length, then the frame header. */
+/** Size of the length field plus the frame header. */
 export const prefixBytes = 9;
-/** The frame header without the length. */
+/** Size of the frame header, without the length field. */
 export const headerBytes = 6;
-/** The metadata length field. */
+/** Size of the metadata length field. */
 export const metadataLengthBytes = 3;
 
 /** Largest stream id and largest request-n: both are positive signed 32-bit numbers. */

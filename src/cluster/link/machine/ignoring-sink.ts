@@ -1,6 +1,6 @@
 import type { StreamSink } from '../api.js';
 
-/** Ignores everything: for streams that were refused, or whose answers are not needed. */
+/** A sink that ignores everything, for streams that were rejected or whose responses are not needed. */
 export const ignoringSink: StreamSink = {
   onNext: () => undefined,
   onComplete: () => undefined,

@@ -12,16 +12,23 @@ import type { SlabPool } from './send-buffer.js';
 import { RsocketStream, type StreamHost } from './stream.js';
 import type { Streams } from './streams.js';
 
-/** The parts of the engine that `Incoming` uses. */
 export interface IncomingParts {
   readonly host: IncomingHost;
   readonly streams: Streams;
   readonly pool: SlabPool;
 }
 
-/** Handles the received frames of streams. The answers to illegal frames are listed at the top of `rsocket-engine.ts`. */
+/**
+ * The receive path of `RsocketEngine` for all frames with a stream id other than 0. It parses each frame, reassembles
+ * fragments, creates the streams that the peer opens, and dispatches everything else to the `RsocketStream` of that id.
+ * A single-frame response to a `PendingRequest` takes a fast path without a stream object.
+ *
+ * A request that exceeds a limit, or arrives while `isRefusing`, is rejected before its acceptor sees it. Frames for
+ * streams that have ended are counted and dropped. Exceptions of sinks and acceptors are caught. The responses to
+ * illegal frames are listed at the top of `rsocket-engine.ts`.
+ */
 export class Incoming {
-  /** Refuses new requests as not executed. */
+  /** If true, new requests are rejected as not executed. */
   isRefusing = false;
   readonly #host: IncomingHost;
   readonly #streams: Streams;
@@ -39,7 +46,7 @@ export class Incoming {
     this.#assemblies = new Assemblies(options, pool);
   }
 
-  /** See `Assemblies.limit`. */
+  /** Lowers the size limit of reassembled payloads. */
   limit(payloadMaxBytes: number): void {
     this.#assemblies.limit(payloadMaxBytes);
   }
@@ -96,7 +103,10 @@ export class Incoming {
     return stream !== undefined && this.#assemblies.announce(stream, frame.readI32(body, 4));
   }
 
-  /** Points the view at metadata and data of a frame. Returns `undefined` if the metadata is longer than the frame. */
+  /**
+   * Points the shared view at the metadata and data of a frame. Returns `undefined` if the metadata is longer than the
+   * frame.
+   */
   #show(mark: number, bytes: Uint8Array, at: number, end: number): PayloadView | undefined {
     if ((mark & frame.flagMetadata) === 0) return this.#host.view.set(bytes, at, at, end);
     if (end - at < frame.metadataLengthBytes) return undefined;
@@ -104,7 +114,10 @@ export class Incoming {
     return dataStart > end ? undefined : this.#host.view.set(bytes, at + frame.metadataLengthBytes, dataStart, end);
   }
 
-  /** The metadata length is above that of the frame: the connection ends, unless the frame may be ignored (Metadata Optional Header). */
+  /**
+   * Handles a metadata length that exceeds the frame. The connection ends, unless the frame may be ignored (Metadata
+   * Optional Header).
+   */
   #onLongMetadata(mark: number): void {
     this.#host.onMalformed();
     if ((mark & frame.flagIgnore) !== 0) return;
@@ -132,14 +145,14 @@ export class Incoming {
     else this.#onFragment(stream, flags, follows, view);
   }
 
-  /** Says whether a payload is a whole answer in one frame. Nearly all are. */
+  /** True if a payload is a complete response in one frame, as nearly all are. */
   #isWhole(flags: number, view: PayloadView): boolean {
     if (view.metadataLength > this.#metadataMaxBytes || (flags & frame.flagNext) === 0) return false;
     return (flags & (frame.flagFollows | frame.flagComplete)) !== frame.flagFollows;
   }
 
   #settle(pending: PendingRequest, view: PayloadView): void {
-    // Removed first, so that the sink sees a finished stream.
+    // Remove the request first, so that the sink sees a finished stream.
     this.#streams.removePending(pending);
     try {
       pending.sink.onNext(view);
@@ -243,9 +256,9 @@ export class Incoming {
   }
 }
 
-/** What `Incoming` needs from the engine. */
+/** The engine, as `Incoming` sees it. */
 export interface IncomingHost extends StreamHost {
-  /** Gives a request to its acceptor. Throws what the acceptor throws. */
+  /** Passes a request to its acceptor. Throws what the acceptor throws. */
   accept(stream: RsocketStream): StreamSink;
   answerError(id: number, code: number, data: Uint8Array): void;
   /** Counts a frame that cannot be read, and ends the connection after too many. */

@@ -16,7 +16,7 @@ export function interactionOf(type: number): Interaction {
   return type === frame.typeRequestStream ? 'stream' : 'channel';
 }
 
-/** Returns credit as a frame can carry it: an integer from 1 to 2^31-1. */
+/** Clamps credit to what a frame can carry: an integer from 1 to 2^31-1. */
 export function toCredit(credit: number): number {
   return Math.max(1, Math.min(Math.floor(credit), frame.int31Max));
 }
