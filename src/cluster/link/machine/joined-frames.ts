@@ -6,7 +6,7 @@ import * as frame from './frame.js';
 import type { EngineOptions } from './rsocket-options.js';
 import type { SlabPool } from './send-buffer.js';
 
-/** A payload that is not taken. `type` is that of its first frame. */
+/** A rejected payload. `type` is the type of its first frame. */
 export interface RefusedPayload {
   readonly why: 'too-large' | 'malformed';
   readonly type: number;
@@ -14,14 +14,20 @@ export interface RefusedPayload {
 
 interface Unfinished {
   assembly: Assembly | undefined;
-  /** The first frame up to its payload. */
+  /** The first frame, up to where its payload begins. */
   readonly head: Uint8Array;
 }
 
-/** A sender stops at a refusal, so the last fragment of most dropped payloads never comes. */
+/**
+ * Maximum ids of dropped payloads to remember. A sender stops after a rejection, so the last fragment, which would
+ * clear the id, rarely arrives.
+ */
 const droppedMax = 1024;
 
-/** Joins fragments to whole frames within the limits of a connection, for an engine that has none. */
+/**
+ * Reassembles fragments into whole frames within the limits of a connection, for an engine (rsocket-js) that enforces
+ * no limits itself.
+ */
 export class JoinedFrames {
   readonly #assemblies: Assemblies;
   readonly #options: EngineOptions;
@@ -34,12 +40,15 @@ export class JoinedFrames {
     this.#assemblies = new Assemblies(options, pool);
   }
 
-  /** See `Assemblies.limit`. */
+  /** Lowers the size limit of reassembled payloads. */
   limit(payloadMaxBytes: number): void {
     this.#assemblies.limit(payloadMaxBytes);
   }
 
-  /** Takes a frame of a stream, without its length field. Returns a whole frame, or nothing while fragments are missing or dropped. */
+  /**
+   * Takes a frame of a stream, without its length field. Returns a whole frame or a rejection, or `undefined` while
+   * fragments are missing or being dropped.
+   */
   take(id: number, bytes: Uint8Array): Uint8Array | RefusedPayload | undefined {
     const type = typeOf(bytes);
     const headBytes = headBytesByType.get(type);
@@ -58,7 +67,7 @@ export class JoinedFrames {
     return { why: taken, type: typeOf(first) };
   }
 
-  /** The stream has ended, so the rest of its unfinished payload is dropped. */
+  /** Drops the unfinished payload of a stream that has ended, and its remaining fragments. */
   drop(id: number): void {
     if (this.#forget(id)) this.#dropped.set(id, true);
   }
@@ -95,7 +104,7 @@ export class JoinedFrames {
   }
 }
 
-/** The types of frames that have a payload. */
+/** Bytes before the payload, for each frame type that has one. */
 const headBytesByType: ReadonlyMap<number, number> = new Map([
   [frame.typePayload, frame.headerBytes],
   [frame.typeRequestResponse, frame.headerBytes],

@@ -1,6 +1,7 @@
 /**
- * Payloads that are too long for the slab. They are kept by reference and written in fragments. Streams take turns, and the bytes for each
- * turn of the event loop are limited, so that a short call never waits for a long one.
+ * Sending of payloads that are too large for a slab of the send buffer. They are held by reference and written in
+ * fragments. Streams are served round-robin, and the bytes per turn of the event loop are limited, so that a small call
+ * never waits for a whole large one.
  */
 import { emptyBytes } from '../../../base/bytes.js';
 import {
@@ -18,7 +19,7 @@ import {
 import type { FrameWriter } from './frame-writer.js';
 import type { SendBuffer } from './send-buffer.js';
 
-/** One long payload that is being sent, or a short one that has to wait behind it. */
+/** A large payload that is being sent, or a small one that is queued behind it on the same stream. */
 export interface LongPayload {
   /** The frame type of the next fragment: a request type for the first fragment of a request, else PAYLOAD. */
   type: number;
@@ -28,7 +29,7 @@ export interface LongPayload {
   credit: number;
   readonly metadata: Uint8Array;
   readonly data: Uint8Array;
-  /** The data goes on here. */
+  /** Continuation of `data`. */
   readonly rest: Uint8Array;
   metadataSent: number;
   dataSent: number;
@@ -41,12 +42,12 @@ export interface LongSender {
   requestEnd: number;
 }
 
-/** Lets the streams with long payloads take turns. */
+/** Writes the queued payloads of all streams, one fragment per stream in round-robin order. */
 export class LongPayloads<T extends LongSender> {
   readonly #buffer: SendBuffer;
   readonly #writer: FrameWriter;
   readonly #fragmentMaxBytes: number;
-  /** Announce the length of a payload after its first fragment: the peer supports it. */
+  /** True if the peer supports the frame that announces a payload's length after its first fragment. */
   isAnnouncing = false;
   #ring: T[] = [];
   #next = 0;
@@ -89,7 +90,7 @@ export class LongPayloads<T extends LongSender> {
     if (index < this.#next) this.#next -= 1;
   }
 
-  /** Writes one fragment of the next stream. Returns that stream if nothing of it is left, else `undefined`. */
+  /** Writes one fragment of the next stream. Returns that stream if its queue is now empty, otherwise `undefined`. */
   writeOne(): T | undefined {
     if (this.#next >= this.#ring.length) this.#next = 0;
     const stream = this.#ring[this.#next];
@@ -169,7 +170,7 @@ export class LongPayloads<T extends LongSender> {
   }
 }
 
-/** Creates a payload of which nothing is sent. */
+/** Creates a payload of which nothing has been sent yet. */
 export function longPayload(
   fields: Omit<LongPayload, 'rest' | 'metadataSent' | 'dataSent'>,
   rest: Uint8Array = emptyBytes,
@@ -181,5 +182,8 @@ function unsentBytes(payload: LongPayload): number {
   return payload.metadata.length - payload.metadataSent + payload.data.length + payload.rest.length - payload.dataSent;
 }
 
-/** Parts up to this size are copied: that takes 4 us, less than the two additional writes of a part that is sent by reference. */
+/**
+ * Parts up to this size are copied. That takes 4 us, less than the two additional writes of a part that is sent by
+ * reference.
+ */
 const copyMaxBytes = 65_536;

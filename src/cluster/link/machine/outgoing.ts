@@ -9,8 +9,17 @@ import { type ByteTarget, SendBuffer, type SlabPool } from './send-buffer.js';
 import type { RsocketStream } from './stream.js';
 
 /**
- * The sending side of a connection. It encodes frames, asks for one flush in each turn of the event loop, lets long payloads take turns, and
- * stops producers while the operating system does not keep up.
+ * The send path of `RsocketEngine`. Small frames are encoded directly into the `SendBuffer`. Large payloads are queued
+ * in `LongPayloads` and written in fragments during `flush`, limited by `turnMaxBytes` and by the `FlowWindow`, so that
+ * small frames of other streams can overtake them.
+ *
+ * Backpressure has two levels. Above `highWaterBytes` the connection is choked: streams report no credit, and are
+ * notified when that ends. Above `bufferedMaxBytes` it is full, and no stream can be opened.
+ *
+ * Invariants:
+ * - The payloads of one stream stay in order: a small one is queued behind a large one.
+ * - At most one flush is requested at a time.
+ * - No CANCEL is sent for a request of which nothing was written, because the peer does not know the stream.
  */
 export class Outgoing {
   readonly #target: ByteTarget;
@@ -20,14 +29,18 @@ export class Outgoing {
   readonly #writer: FrameWriter;
   readonly #long: LongPayloads<RsocketStream>;
   readonly #flowWindow: FlowWindow;
+  /** Streams to notify when backpressure ends. */
   #waiting: RsocketStream[] = [];
   #isChoked = false;
   #isFlushDue = false;
-  /** Frames since the last read, and in the last such interval that had any. */
+  /**
+   * Frames written since the last read. `#framesBefore` is the count of the previous such interval that had any. If
+   * both are 1, writes alternate with reads.
+   */
   #frames = 0;
   #framesBefore = 0;
 
-  /** `flushSoon` MUST cause one call of `flush`, never inside the call; see `RsocketEffects.flushSoon`. */
+  /** `flushSoon` MUST cause one call of `flush`, never synchronously; see `RsocketEffects.flushSoon`. */
   constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: (isLone: boolean) => void) {
     this.#target = target;
     this.#options = options;
@@ -38,25 +51,28 @@ export class Outgoing {
     this.#flowWindow = new FlowWindow(options.longWindowBytes);
   }
 
-  /** The peer supports the frame that announces the length of a payload, and answers probes. */
+  /**
+   * Enables the extensions for large payloads: length announcements and flow-control probes. The peer must support
+   * them.
+   */
   trust(): void {
     this.#long.isAnnouncing = true;
     this.#flowWindow.isOn = true;
   }
 
-  /** Bytes of the peer have arrived. */
+  /** Records that bytes from the peer have arrived. */
   onRead(): void {
     if (this.#frames > 0) this.#framesBefore = this.#frames;
     this.#frames = 0;
   }
 
-  /** The peer answered a probe of long payloads. */
+  /** Handles the echo of a flow-control probe. */
   onProbe(now: MonotonicMs, probe: number): void {
     this.#flowWindow.onAnswer(now, probe);
     if (!this.#long.isEmpty && this.#mayPump()) this.#askFlush();
   }
 
-  /** The buffer is above the high-water mark. */
+  /** True while the connection's buffer is above the high-water mark. */
   get isChoked(): boolean {
     return this.#isChoked;
   }
@@ -66,17 +82,17 @@ export class Outgoing {
     return this.#buffer.waitingBytes + this.#long.waitingBytes;
   }
 
-  /** Too many bytes wait: nothing new may be opened. */
+  /** True while so many bytes are buffered that no stream may be opened. */
   get isFull(): boolean {
     return this.bufferedBytes > this.#options.bufferedMaxBytes;
   }
 
-  /** The connection has every byte. */
+  /** True if every byte has been written to the connection. */
   get isFlushed(): boolean {
     return this.#buffer.isEmpty && this.#long.isEmpty;
   }
 
-  /** Says whether the connection has the whole request of a stream. */
+  /** True if the whole request of a stream has been written to the connection. */
   wasWritten(stream: RsocketStream): boolean {
     return stream.requestEnd <= this.#buffer.handedBytes;
   }
@@ -103,7 +119,9 @@ export class Outgoing {
     this.#written();
   }
 
-  /** Encodes a short request without credit. Returns the count of bytes encoded so far: the stream's `requestEnd`. */
+  /**
+   * Encodes a small request without credit. Returns the total bytes encoded so far, which is the stream's `requestEnd`.
+   */
   // oxlint-disable-next-line max-params -- an options object here would be an object per request
   shortRequest(id: number, type: number, prefix: number, metadata: Uint8Array, data: Uint8Array): number {
     this.#writer.request(id, type, 0, prefix, metadata, data);
@@ -112,7 +130,7 @@ export class Outgoing {
     return this.#buffer.encodedBytes;
   }
 
-  /** Says whether a payload of this size is sent by reference, in fragments. */
+  /** True if a payload of this size is sent by reference, in fragments. */
   isLong(metadata: Uint8Array, data: Uint8Array): boolean {
     return metadata.length + data.length > this.#options.longPayloadBytes;
   }
@@ -177,7 +195,7 @@ export class Outgoing {
     this.#long.drop(stream);
   }
 
-  /** Remembers a stream whose `credit` was 0 only because too many bytes wait. It is notified later. */
+  /** Registers a stream whose `credit` was 0 only because of backpressure, to notify it later. */
   wait(stream: RsocketStream): void {
     if (stream.isWaiting) return;
     stream.isWaiting = true;
@@ -194,7 +212,7 @@ export class Outgoing {
     if (!this.#isChoked && this.#waiting.length > 0) this.#relieve();
   }
 
-  /** The operating system has taken all bytes. */
+  /** Releases backpressure after the operating system has taken all bytes. */
   drained(): void {
     this.#buffer.drained();
     this.#isChoked = false;

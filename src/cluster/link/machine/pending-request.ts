@@ -2,16 +2,17 @@ import type { Link, Stream, StreamSink } from '../api.js';
 import { RsocketStream, type StreamHost } from './stream.js';
 
 /**
- * A request that waits for its one answer. It has a third of the size of an `RsocketStream`, because thousands of calls wait at one time, and
- * each garbage collection of young objects copies all of them. It handles only a whole answer. For anything else, such as a fragment or a
- * cancellation, `Streams` replaces it by an `RsocketStream`.
+ * A lightweight stream for a request that waits for its single response. It is a third of the size of an
+ * `RsocketStream`, which matters because thousands of calls wait concurrently and each young-generation garbage
+ * collection copies them all. It handles only an unfragmented response. For anything else, such as a fragment or a
+ * cancellation, `Streams` replaces it with an `RsocketStream`.
  */
 export class PendingRequest implements Stream {
   readonly id: number;
   readonly sink: StreamSink;
-  /** See `RsocketStream`. */
+  /** The kind byte. */
   readonly tag: number;
-  /** See `RsocketStream`. */
+  /** Offset in the connection's output at which the request ends. */
   requestEnd = 0;
   readonly #host: PendingRequestHost;
 
@@ -39,15 +40,15 @@ export class PendingRequest implements Stream {
   }
 
   nextAndComplete(): void {
-    // As above.
+    // A requester sends nothing after its request.
   }
 
   complete(): void {
-    // As above.
+    // A requester's direction is already complete.
   }
 
   request(): void {
-    // There is only one answer.
+    // There is only one response, so no more credit is needed.
   }
 
   fail(): void {
@@ -58,7 +59,7 @@ export class PendingRequest implements Stream {
     this.#host.withdraw(this);
   }
 
-  /** Creates the stream that replaces it. */
+  /** Creates the full stream that replaces this request. */
   toStream(): RsocketStream {
     const stream = new RsocketStream(this.#host, this.id, 'response', true);
     stream.sink = this.sink;
@@ -69,8 +70,8 @@ export class PendingRequest implements Stream {
   }
 }
 
-/** What a pending request needs from the engine. */
+/** The engine, as a pending request sees it. */
 export interface PendingRequestHost extends StreamHost {
-  /** Cancels the request, unless it is over. */
+  /** Cancels the request, unless it has already ended. */
   withdraw(pending: PendingRequest): void;
 }

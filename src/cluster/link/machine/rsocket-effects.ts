@@ -2,11 +2,15 @@ import type { PayloadView } from '../../../base/payload-view.js';
 import type { IncomingStream, StreamSink } from '../api.js';
 import type { Setup, SetupRefusal } from './setup.js';
 
-/** What the engine tells its owner. The methods MUST NOT throw, except `onRequest`: an exception there ends only that stream. */
+/**
+ * Callbacks from the engine to its owner. They MUST NOT throw, except `onRequest`, where an exception ends only that
+ * stream.
+ */
 export interface RsocketEffects {
   /**
-   * Bytes are encoded: call `flush` once, after this turn of the event loop. Not called again before that `flush`.
-   * `isLone`: single frames alternate with reads, so no second frame is expected, and `flush` need not wait for the end of the turn.
+   * Requests one call of `flush` after this turn of the event loop. Not called again before that `flush`. With
+   * `isLone`, single frames alternate with reads, so no second frame is expected and `flush` need not wait for the end
+   * of the turn.
    */
   flushSoon(isLone?: boolean): void;
   /** A client sent SETUP. Accept it, refuse it, or return `'wait'` and call `acceptSetup` or `refuseSetup` later. */
@@ -15,15 +19,18 @@ export interface RsocketEffects {
   onRequest(stream: IncomingStream): StreamSink;
   /** The peer sent METADATA_PUSH. The payload is valid only during the call. */
   onMetadataPush(payload: PayloadView): void;
-  /** The peer closes the connection when all streams have ended: open no more, and call `shut` after the last one. */
+  /** The peer announced a graceful close. Open no more streams, and call `shut` after the last one. */
   onPeerClosing(): void;
-  /** The protocol has ended: close the connection after everything is sent, and call `ended`, which informs the streams. Called once. */
+  /**
+   * The protocol has ended. Close the connection after everything is sent, and call `ended`, which notifies the
+   * streams. Called once.
+   */
   onEnd(end: EngineEnd): void;
   /** A callback of a stream threw. The stream has been ended, and the failure counted. */
   onCallbackFailed(error: unknown): void;
 }
 
-/** Which side ended a connection, with code and text of its ERROR. */
+/** Which side ended a connection, with the code and message of its ERROR. */
 export interface EngineEnd {
   readonly by: 'self' | 'peer';
   readonly code: number;

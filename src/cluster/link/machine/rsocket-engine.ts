@@ -1,27 +1,29 @@
 /**
- * One RSocket 1.0 connection as a state machine without I/O. `receive` takes bytes, a `ByteTarget` gets bytes, and `RsocketEffects` tells the
- * owner what to do.
+ * One RSocket 1.0 connection as a state machine without I/O. `receive` takes input, a `ByteTarget` gets the output, and
+ * `RsocketEffects` notifies the owner.
  *
- * Unlike other state machines of this project, it gets its effects in the constructor and not with each call: users call streams at any
- * time, and would need the effects in every method of `Stream`.
+ * Unlike other state machines of this project, it gets its effects in the constructor and not with each call: users
+ * call streams at any time, and would need the effects in every method of `Stream`.
  *
- * Illegal input and its answer (RSocket 1.0; the names in brackets are sections of the specification):
- * - first frame is no SETUP: ERROR INVALID_SETUP, close (Connection Establishment); RESUME: ERROR REJECTED_RESUME, close
- * - SETUP of another version, or with leases: ERROR UNSUPPORTED_SETUP, close (Setup Frame); with resume: REJECTED_SETUP, close;
- *   malformed: INVALID_SETUP, close
+ * Illegal input and the response to it (RSocket 1.0; the names in parentheses are sections of the specification):
+ * - first frame is not SETUP: ERROR INVALID_SETUP, close (Connection Establishment); RESUME: ERROR REJECTED_RESUME,
+ *   close
+ * - SETUP of another version, or with leases: ERROR UNSUPPORTED_SETUP, close (Setup Frame); with resume:
+ *   REJECTED_SETUP, close; malformed: INVALID_SETUP, close
  * - frame above the limit: ERROR CONNECTION_ERROR, close; the rest cannot be framed (Framing Format)
  * - metadata longer than its frame: ignored with the I flag, else CONNECTION_ERROR, close (Metadata Optional Header)
  * - frame too short for its fields: ignored; more than `malformedMax` of them: CONNECTION_ERROR, close
- * - KEEPALIVE that wants more than 1 KiB echoed: CONNECTION_ERROR, close (Keepalive Frame; it states no bound)
+ * - KEEPALIVE with more than 1 KiB to echo: CONNECTION_ERROR, close (Keepalive Frame; it states no bound)
  * - unknown type or EXT: ignored with the I flag, else CONNECTION_ERROR, close (Handling Ignore Flag)
  * - second SETUP, SETUP to a client, RESUME later, LEASE: ignored (Handling the Unexpected, 9)
- * - SETUP or RESUME error to a server, or to a client that has had an answer: ignored (Handling the Unexpected)
+ * - SETUP or RESUME error to a server, or to a client that has already received a frame: ignored (Handling the
+ *   Unexpected)
  * - request on an id in use or of this side's parity: ignored (Handling the Unexpected, 9.1; Stream Identifiers)
  * - request with initial request-n below 1: ERROR INVALID (Request Stream Frame); REQUEST_N below 1: ignored
  * - request above the limit of streams, or while refusing: ERROR REJECTED (Error Codes)
  * - PAYLOAD, CANCEL, ERROR, REQUEST_N on an unknown id: ignored (Handling the Unexpected, 9.2-9.4)
- * - more items than requested, payload or metadata above the limit, metadata after data: this stream ends, ERROR INVALID or
- *   CANCEL; a request whose first frame has metadata above the limit: ERROR INVALID (Error Codes)
+ * - more items than requested, payload or metadata above the limit, metadata after data: this stream ends, ERROR
+ *   INVALID or CANCEL; a request whose first frame has metadata above the limit: ERROR INVALID (Error Codes)
  */
 import { emptyBytes } from '../../../base/bytes.js';
 import type { MonotonicMs } from '../../../base/clock.js';
@@ -44,14 +46,30 @@ import { encodeSetup, type Setup, type SetupRefusal } from './setup.js';
 import { newCounters, type RsocketCounters, RsocketStream } from './stream.js';
 import { Streams } from './streams.js';
 
-/** The state machine of one connection. */
+/**
+ * The state machine of one connection, driven by `RsocketLink`. It routes received frames to `ConnectionFrames` (stream
+ * 0) or `Incoming` (all others), and sends through `Outgoing`.
+ *
+ * States:
+ * - `setup`: a server waits for SETUP, a client for `start`.
+ * - `held`: the owner is deciding on the SETUP. Later frames are buffered.
+ * - `open`: streams can be opened and frames sent.
+ * - `closed`: final. Nothing more is read or written.
+ *
+ * Invariants:
+ * - Until `trust` is called, only frames up to `untrustedFrameMaxBytes` are accepted.
+ * - An exception of a sink or an acceptor ends only its stream.
+ * - The engine never retries. After `endStreams`, each stream that was open has failed once, and knows whether its
+ *   request was written.
+ */
 export class RsocketEngine implements IncomingHost, ConnectionHost, PendingRequestHost {
   readonly link: Link;
+  /** The view of the payload being dispatched. It is reused for every frame. */
   readonly view: PayloadView = new PayloadView();
   readonly counters: RsocketCounters = newCounters();
   /** The format of metadata in the peer's requests. Scalebus nodes and guests use `scalebus`, other clients `composite`. */
   metadataForm: 'scalebus' | 'composite' = 'scalebus';
-  /** A frame of the peer was read before the current one. */
+  /** True if a frame from the peer was read before the current one. */
   isAnswered = false;
   readonly #effects: RsocketEffects;
   readonly #options: EngineOptions;
@@ -61,6 +79,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   readonly #streams: Streams;
   readonly #incoming: Incoming;
   readonly #connection: ConnectionFrames;
+  /** An already ended stream, returned for every small fire-and-forget request to avoid an allocation. */
   readonly #ended: RsocketStream;
   #now: MonotonicMs;
   #state: 'setup' | 'held' | 'open' | 'closed' = 'setup';
@@ -78,7 +97,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#ended = new RsocketStream(this, 0, 'fire-and-forget', true);
   }
 
-  /** Also after `freeze`: nothing is sent then, so a source with much credit would never stop. */
+  /**
+   * True under backpressure, and also after `freeze`: nothing is sent then, so a source with much credit would
+   * otherwise never stop.
+   */
   get isChoked(): boolean {
     return this.#out.isChoked || this.#state === 'closed';
   }
@@ -88,17 +110,17 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     return this.#out.bufferedBytes;
   }
 
-  /** The connection has every byte. */
+  /** True if every byte has been written to the connection. */
   get isFlushed(): boolean {
     return this.#out.isFlushed;
   }
 
-  /** Streams open in both directions. */
+  /** Number of open streams, opened by either side. */
   get streamCount(): number {
     return this.#streams.localCount + this.#streams.remoteCount;
   }
 
-  /** The limit of both sides, less the tag before the metadata. */
+  /** The payload limit that both sides enforce, minus the kind byte before the metadata. */
   get payloadMaxBytes(): number {
     return this.#options.payloadMaxBytes - 1;
   }
@@ -126,7 +148,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state === 'held') this.shut(refusal.code, refusal.text);
   }
 
-  /** The peer has proved its identity: accepts frames of full length, and uses the features that both sides support. An account has a lower limit for payloads. */
+  /**
+   * Lifts the restrictions once the peer is authenticated: accepts frames of full length, and enables the extensions
+   * that both sides support. `payloadMaxBytes` sets a lower payload limit, for accounts.
+   */
   trust(capabilities: ReadonlySet<string> = noCapabilities, payloadMaxBytes?: number): void {
     if (payloadMaxBytes !== undefined) this.#incoming.limit(payloadMaxBytes);
     this.#reader.frameMaxBytes = this.#options.frameMaxBytes;
@@ -178,12 +203,12 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     return pending;
   }
 
-  /** From now on refuses new requests of the peer as not executed. */
+  /** Starts rejecting new requests of the peer as not executed. */
   refuseRequests(): void {
     this.#incoming.isRefusing = true;
   }
 
-  /** Open streams of both sides with this tag. */
+  /** Number of open streams of both sides with this tag. */
   countOf(tag: number): number {
     return this.#streams.countByTag[tag] ?? 0;
   }
@@ -199,12 +224,12 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state !== 'closed') this.#out.flush(now, this.#whenSent);
   }
 
-  /** The connection's `bufferedBytes` is 0 again. */
+  /** Called when the connection's `bufferedBytes` is 0 again. */
   drained(): void {
     if (this.#state !== 'closed') this.#out.drained();
   }
 
-  /** Sends KEEPALIVE and asks for an answer. */
+  /** Sends a KEEPALIVE that requests a response. */
   keepAlive(): void {
     if (this.#state === 'open') this.#out.keepAlive(true, emptyBytes);
   }
@@ -214,18 +239,18 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#end({ by: 'self', code, text });
   }
 
-  /** Stops reading and writing. `ended` must follow, to inform the streams. */
+  /** Stops reading and writing. `ended` or `endStreams` must follow, to notify the streams. */
   freeze(): void {
     this.#state = 'closed';
     this.#reader.stop();
   }
 
-  /** The connection has ended: every open stream fails with this reason. Idempotent. */
+  /** Fails every open stream with this reason, because the connection has ended. Idempotent. */
   ended(reason: LinkEnd): void {
     finishNow(this.endStreams(reason));
   }
 
-  /** The same with a pause after each stream. */
+  /** Like `ended`, but yields after each stream. */
   *endStreams(reason: LinkEnd): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams.all()) {
@@ -235,7 +260,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#out.close();
   }
 
-  // FrameTarget.
+  // Implementation of `FrameTarget`.
 
   onFrame(bytes: Uint8Array, start: number, end: number): void {
     const id = end - start < frame.headerBytes ? -1 : frame.readI32(bytes, start);
@@ -255,7 +280,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.shut(frame.connectionErrorCodes.connectionError, `a frame of ${length} bytes is too long`);
   }
 
-  // ConnectionHost.
+  // Implementation of `ConnectionHost`.
 
   beginOpen(waits: boolean): void {
     this.#state = waits ? 'held' : 'open';
@@ -276,7 +301,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#end({ by: 'peer', code, text });
   }
 
-  // StreamHost.
+  // Implementation of `StreamHost`.
 
   waitForCredit(stream: RsocketStream): void {
     this.#out.wait(stream);
@@ -354,7 +379,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#checkAnswers();
   }
 
-  /** A peer that causes answers and never reads them would fill the memory of this process. */
+  /**
+   * Ends the connection if the peer provokes responses and never reads them, which would fill the memory of this
+   * process.
+   */
   #checkAnswers(): void {
     if (this.#out.isChoked && this.#out.isFull) {
       this.shut(frame.connectionErrorCodes.connectionError, 'answers are not read');
@@ -378,7 +406,6 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 }
 
-/** What an engine needs. */
 export interface EngineDeps {
   readonly isClient: boolean;
   /** The value of `Stream.link`. */
@@ -389,7 +416,10 @@ export interface EngineDeps {
   readonly now: MonotonicMs;
 }
 
-/** Name of the capability in hello: the node reads announced lengths of payloads in fragments, and answers probes (see `flow-window.ts`). */
+/**
+ * Capability of a node that reads announced lengths of fragmented payloads, and echoes flow-control probes (see
+ * `flow-window.ts`).
+ */
 export const longCapability = 'rsocket-long';
 
 const noCapabilities: ReadonlySet<string> = new Set();

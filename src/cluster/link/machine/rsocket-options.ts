@@ -12,7 +12,7 @@ export interface EngineOptions {
   readonly metadataMaxBytes: number;
   /** Bytes of all unfinished payloads of one connection. @defaultValue 134217728 */
   readonly assemblyMaxBytes: number;
-  /** Most streams that each side may have open at one time. @defaultValue 65536 */
+  /** Maximum concurrent streams that each side may open. @defaultValue 65536 */
   readonly streamsMax: number;
   /** Longer payloads are sent by reference, in fragments. At most a third of a slab. @defaultValue 16896: 16 KiB and space for metadata */
   readonly longPayloadBytes: number;
@@ -24,7 +24,10 @@ export interface EngineOptions {
   readonly longWindowBytes: number;
   /** When more bytes than this wait, `credit` of every stream is 0. @defaultValue 1048576 */
   readonly highWaterBytes: number;
-  /** When more bytes than this wait, no stream can be opened, and a peer that does not read our answers is disconnected. @defaultValue 67108864 */
+  /**
+   * When more bytes than this wait, no stream can be opened, and a peer that does not read its responses is
+   * disconnected. @defaultValue 67108864
+   */
   readonly bufferedMaxBytes: number;
   /** Malformed frames after which the connection ends. @defaultValue 64 */
   readonly malformedMax: number;

@@ -1,18 +1,20 @@
 import { emptyBytes } from '../../../base/bytes.js';
 
 /**
- * Collects the bytes to send. Frames are encoded directly into a slab. Its bytes are written to the connection at the end of each turn of the
- * event loop, and earlier when there is enough for the peer to start with. Long payloads are written by reference between two parts of a
- * slab.
+ * Collects the bytes to send. Frames are encoded directly into a slab (a pooled buffer). Its bytes are written to the
+ * connection at the end of each turn of the event loop, and earlier when there is enough for the peer to start on.
+ * Large payloads are written by reference between two parts of a slab.
  *
- * The connection may use the written bytes until its `bufferedBytes` is 0 again. So a slab goes back to the pool at once if the operating
- * system took everything; otherwise it waits in `#lent`. An idle connection has none, because a node may have hundreds of them.
+ * The connection may use the written bytes until its `bufferedBytes` is 0 again. So a slab returns to the pool
+ * immediately only if the operating system took everything; otherwise it waits in `#lent`. An idle connection holds no
+ * slab, because a node may have hundreds of connections.
  */
 export class SendBuffer {
   readonly #target: ByteTarget;
   readonly #pool: SlabPool;
   #lent: Uint8Array[] = [];
   #handedBytes = 0;
+  /** Start of the unwritten bytes in `slab`. They end at `#at`. */
   #start = 0;
   #at = 0;
   /** The current slab; empty while nothing waits. `reserve` changes it, so read it after that call. */
@@ -48,8 +50,8 @@ export class SendBuffer {
   }
 
   /**
-   * Returns an offset in `slab` with space for `byteCount`, which MUST be above 0. The caller MUST fill all of it. Callers limit the length;
-   * if one does not, it gets a slab of its own instead of an exception.
+   * Returns an offset in `slab` with space for `byteCount`, which MUST be above 0. The caller MUST fill all of it. A
+   * `byteCount` above the slab size gets a buffer of its own rather than an exception.
    */
   reserve(byteCount: number): number {
     if (this.#at - this.#start >= flushBytes && this.#isFlushedBefore(byteCount)) this.flush();
@@ -78,7 +80,7 @@ export class SendBuffer {
     if (this.#target.bufferedBytes === 0) this.drained();
   }
 
-  /** The connection's `bufferedBytes` is 0 again: slabs can be reused. */
+  /** Returns slabs to the pool, after the connection's `bufferedBytes` has reached 0. */
   drained(): void {
     for (const slab of this.#lent) this.#pool.give(slab);
     if (this.#lent.length > 0) this.#lent = [];
@@ -96,7 +98,10 @@ export class SendBuffer {
     this.#at = this.#start;
   }
 
-  /** Says whether the waiting bytes, at least `flushBytes`, are written before another frame of this length. */
+  /**
+   * True if the unwritten bytes, which are at least `flushBytes`, should be written before a frame of this length is
+   * added.
+   */
   #isFlushedBefore(byteCount: number): boolean {
     if (this.#pool.buffersWaiting > fewBuffers) return false;
     return byteCount < shortFrameBytes ? this.#at - this.#start >= shortFlushBytes : byteCount < largeFrameBytes;
@@ -113,37 +118,43 @@ export class SendBuffer {
 }
 
 /**
- * This many bytes are written in the middle of a turn, so that the peer starts to read while this side still encodes. For each byte, a
- * write of this size costs no more than a larger one.
+ * Unwritten bytes that trigger a write in the middle of a turn, so that the peer starts to read while this side still
+ * encodes. Per byte, a write of this size costs no more than a larger one.
  */
 const flushBytes = 16_384;
 
 /**
- * The same for short frames. They are mostly calls, and this many keep the peer busy for longer than a wake-up takes. Smaller writes would
- * wake it more often, which costs a quarter of the processor time with a thousand calls in flight.
+ * Replaces `flushBytes` for small frames. They are mostly calls, and this many keep the peer busy for longer than a
+ * wake-up takes. Smaller writes would wake it more often, which costs a quarter of the CPU time with a thousand calls
+ * in flight.
  */
 const shortFlushBytes = 32_000;
 const shortFrameBytes = 4096;
 
 /**
- * With more waiting buffers than this, each one fills its whole slab first: their peers are busy already, and each additional write would
- * wake one of them once more.
+ * Number of buffers with unwritten bytes above which each fills its whole slab before writing. Their peers are already
+ * busy, and each additional write would wake one of them again.
  */
 const fewBuffers = 4;
 
-/** Frames of at least this length fill a slab before it is written: one write for each would cost more than everything else. */
+/**
+ * Frames of at least this length fill a slab before it is written, because one write per frame would dominate the cost.
+ */
 const largeFrameBytes = 12_288;
 
-/** Takes the bytes; a `Connection` is one. */
+/** The destination of the bytes, normally a `Connection`. */
 export interface ByteTarget {
   readonly bufferedBytes: number;
   write(bytes: Uint8Array): void;
 }
 
-/** Shared by the buffers of all links of a process: up to `spareMax` unused slabs, and the number of buffers with waiting bytes. */
+/**
+ * State shared by the send buffers of all links: up to `spareMax` unused slabs, and the number of buffers with
+ * unwritten bytes.
+ */
 export class SlabPool {
   readonly slabBytes: number;
-  /** Buffers with bytes that are not written. */
+  /** Number of send buffers with unwritten bytes. */
   buffersWaiting = 0;
   readonly #spareMax: number;
   readonly #spare: Uint8Array[] = [];
@@ -157,7 +168,7 @@ export class SlabPool {
     return this.#spare.pop() ?? new Uint8Array(this.slabBytes);
   }
 
-  /** Takes a slab back. Ignores one of another length. */
+  /** Returns a slab to the pool. Ignores a buffer of another length. */
   give(slab: Uint8Array): void {
     if (slab.length === this.slabBytes && this.#spare.length < this.#spareMax) this.#spare.push(slab);
   }

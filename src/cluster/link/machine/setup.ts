@@ -25,7 +25,7 @@ export interface Setup {
   readonly data: Uint8Array;
 }
 
-/** Code and text of the ERROR that refuses a SETUP. */
+/** Code and message of the ERROR that rejects a SETUP. */
 export interface SetupRefusal {
   readonly code: number;
   readonly text: string;
@@ -66,7 +66,7 @@ export function decodeSetup(bytes: Uint8Array): Setup | SetupRefusal {
   if (reader.ok && major !== majorVersion) return { code: unsupportedSetup, text: 'only RSocket 1.x is supported' };
   // "A server that does not support resuming operation must reject the SETUP with an ERROR[REJECTED_SETUP]" (Setup Frame, note).
   if (reader.ok && (flags & flagResume) !== 0) return { code: rejectedSetup, text: 'resume is not supported' };
-  // A client that asks for leases waits for one before its first request. It would wait for ever.
+  // A client that requests leases waits for one before its first request, so it would wait forever.
   if (reader.ok && (flags & flagLease) !== 0) return { code: unsupportedSetup, text: 'leases are not supported' };
   const metadataMime = bytesToText(reader.bytes(reader.u8()));
   const dataMime = bytesToText(reader.bytes(reader.u8()));
@@ -78,7 +78,7 @@ export function decodeSetup(bytes: Uint8Array): Setup | SetupRefusal {
   return { keepAliveMs, lifetimeMs, metadataMime, dataMime, metadata, data };
 }
 
-/** Says whether `decodeSetup` refused the frame. */
+/** True if `decodeSetup` rejected the frame. */
 export function isSetupRefusal(result: Setup | SetupRefusal): result is SetupRefusal {
   return 'code' in result;
 }

@@ -1,6 +1,6 @@
 /**
- * The state machine of a stream, for all four interactions (Stream Sequences and Lifetimes). A stream has two directions, each open or done.
- * The interaction says how they start:
+ * The state machine of a stream, for all four interactions (Stream Sequences and Lifetimes). A stream has two
+ * directions, each open or done. The interaction determines how they start:
  *
  *     interaction      requester sends   requester receives
  *     fire-and-forget  done              done
@@ -8,10 +8,12 @@
  *     stream           done              open
  *     channel          open, no credit   open
  *
- * Transitions: an item with COMPLETE ends a direction; ERROR ends both; a requester's CANCEL ends both; a responder's CANCEL ends
- * the requester's direction of a channel. A stream leaves the table when both are done and its last payload is written.
+ * Transitions: an item with COMPLETE ends a direction; ERROR ends both; a requester's CANCEL ends both; a responder's
+ * CANCEL ends the requester's direction of a channel. A stream leaves the table when both are done and its last payload
+ * is written.
  *
- * Difference from `Stream.cancel`: when the responder of a channel cancels, its sink still hears about the other direction.
+ * Contrary to `Stream.cancel`, when the responder of a channel cancels, its sink still gets the callbacks of the other
+ * direction.
  */
 import { ignoringSink } from './ignoring-sink.js';
 import { assert } from '../../../base/assert.js';
@@ -46,15 +48,15 @@ export class RsocketStream implements Stream, IncomingStream {
   granted = 0;
   isSending = false;
   isReceiving = false;
-  /** The unfinished payload that arrives in fragments. */
+  /** The payload that is being reassembled from fragments. */
   assembly: Assembly | undefined;
-  /** Long payloads that are being sent, and all payloads after them, in order. */
+  /** Queue of unsent payloads: a large one and all that follow it. Undefined when empty. */
   longPayloads: LongPayload[] | undefined;
-  /** The request is sent when this count of bytes is written; infinite until all of it is encoded. */
+  /** Offset in the connection's output at which the request ends. Infinite until all of it is encoded. */
   requestEnd = 0;
-  /** The stream is in the engine's table. */
+  /** True while the stream is in the engine's table. */
   isListed = false;
-  /** The stream is in the engine's list of those to notify when fewer bytes wait. */
+  /** True while the stream waits to be notified that backpressure has ended. */
   isWaiting = false;
   readonly #host: StreamHost;
 
@@ -87,7 +89,7 @@ export class RsocketStream implements Stream, IncomingStream {
 
   get credit(): number {
     if (!this.isSending || this.sendCredit === 0) return 0;
-    // An answer is always sent at once. Their number is limited by that of streams.
+    // A single response ignores backpressure. The stream limit bounds how many there can be.
     if (this.interaction === 'response') return this.sendCredit;
     if (!this.#host.isChoked && this.longPayloads === undefined) return this.sendCredit;
     this.#host.waitForCredit(this);
@@ -150,7 +152,7 @@ export class RsocketStream implements Stream, IncomingStream {
     }
   }
 
-  /** A complete payload came. */
+  /** Handles a complete, reassembled payload. */
   onPayload(flags: number, payload: PayloadView): void {
     if (!this.isReceiving) {
       this.#host.counters.late += 1;
@@ -198,7 +200,7 @@ export class RsocketStream implements Stream, IncomingStream {
     this.#tellFault({ kind: 'remote', code, data });
   }
 
-  /** The peer wants no more. */
+  /** Handles the peer's CANCEL. */
   onCancel(): void {
     if (this.isRequester && this.interaction !== 'channel') {
       this.#host.counters.ignored += 1;
@@ -218,7 +220,7 @@ export class RsocketStream implements Stream, IncomingStream {
     }
   }
 
-  /** The peer allows more. */
+  /** Handles the peer's REQUEST_N, which grants more credit. */
   onRequestN(count: number): void {
     if (!this.isSending || this.interaction === 'response') return;
     const before = this.sendCredit;
@@ -226,7 +228,7 @@ export class RsocketStream implements Stream, IncomingStream {
     if (before === 0) this.tellCredit();
   }
 
-  /** Credit went from 0 to more. */
+  /** Calls the sink's `onCredit` if items can be sent now. */
   tellCredit(): void {
     if (this.credit === 0) return;
     try {
@@ -250,8 +252,8 @@ export class RsocketStream implements Stream, IncomingStream {
   }
 
   /**
-   * The peer broke a rule on this stream: ends it and reports an error to both sides. The code INVALID means that nothing ran, so it is only
-   * used for a request that no acceptor has seen.
+   * Ends the stream because the peer violated a rule on it, and reports an error to both sides. The code INVALID means
+   * that nothing ran, so it is only used for a request that no acceptor has seen.
    */
   refuse(why: 'too-large' | 'protocol', text: string): void {
     const isBegun = this.sink !== ignoringSink;
@@ -296,18 +298,18 @@ export class RsocketStream implements Stream, IncomingStream {
   }
 }
 
-/** What a stream needs from the engine. */
+/** The engine, as a stream sees it. */
 export interface StreamHost {
   readonly link: Link;
   readonly view: PayloadView;
   readonly metadataForm: 'scalebus' | 'composite';
   readonly counters: RsocketCounters;
-  /** Too many bytes wait: streams must not send items. */
+  /** True under backpressure: streams must not send items. */
   readonly isChoked: boolean;
   waitForCredit(stream: RsocketStream): void;
   sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void;
   sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void;
-  /** Says whether `sendPayload` would keep a reference to these bytes. */
+  /** True if `sendPayload` would retain a reference to these bytes. */
   keeps(stream: RsocketStream, data: Uint8Array): boolean;
   sendError(stream: RsocketStream, code: number, data: Uint8Array): void;
   sendRequestN(stream: RsocketStream, count: number): void;
@@ -329,7 +331,7 @@ export interface RsocketCounters {
   malformed: number;
   /** Frames of streams that have ended. A few are normal: they were sent before the peer knew. */
   late: number;
-  /** Frames that are not allowed where they came, and that the specification says to ignore. */
+  /** Frames that are not allowed where they arrived, and that the specification says to ignore. */
   ignored: number;
   /** Frames of unknown types. */
   unknown: number;

@@ -9,7 +9,7 @@ export class Streams {
   readonly countByTag: Int32Array = new Int32Array(256);
   readonly #isClient: boolean;
   readonly #local = new StreamTable<RsocketStream>();
-  /** Requests of this side that wait for their one answer. They are not in `#local`. */
+  /** Requests of this side that wait for their single response. They are not in `#local`. */
   readonly #pending = new StreamTable<PendingRequest>();
   readonly #remote = new StreamTable<RsocketStream>();
   #nextId: number;
@@ -44,7 +44,7 @@ export class Streams {
     return (id & 1) === (this.#isClient ? 1 : 0);
   }
 
-  /** Returns the next id that is not in use. After the largest id they start again. */
+  /** Returns the next id that is not in use. Ids wrap around after the largest. */
   takeId(): number {
     let id = this.#nextId;
     while (this.#pending.find(id) !== undefined || this.#local.find(id) !== undefined) id = this.#idAfter(id);
