@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 
 /**
- * `alive`: the member answers. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:
+ * `alive`: the member responds. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:
  * it left gracefully. `failed`: it was removed. `left` and `failed` take a member off the list.
  */
 export type MemberStatus = 'alive' | 'suspect' | 'left' | 'failed';
@@ -13,21 +13,20 @@ export interface Member extends NodeId {
   readonly address: string;
   readonly status: MemberStatus;
   /**
-   * The member's own counter within one epoch. It grows when the member objects to a suspicion or changes its
-   * metadata.
+   * The member's own counter within one epoch. It grows when the member refutes a suspicion or changes its metadata.
    */
   readonly incarnation: number;
   /** Lowest and highest wire version that the member speaks. */
   readonly wireMin: number;
   readonly wireMax: number;
   /**
-   * Delay in milliseconds when this object was created. For a suspect: how long it has been silent. Otherwise: how
-   * late its event loop was when it last answered. Absent or 0 if it is on time or the delay is unknown.
+   * Delay in milliseconds when this object was created. For a suspect: how long it has been silent. Otherwise: how late
+   * its event loop was when it last responded. Absent or 0 if it is on time or the delay is unknown.
    */
   readonly lagMs?: number;
-  /** The application's bytes. `undefined` until they were fetched. */
+  /** The application's metadata. `undefined` until it has been fetched. */
   readonly metadata: Uint8Array | undefined;
-  /** Tags of the node and facts about its host. Absent until this node has a link to it. */
+  /** Tags of the node and information about its host. Absent until this node has a link to it. */
   readonly tags?: Readonly<Record<string, string>>;
 }
 
@@ -37,13 +36,13 @@ export interface MemberEvent {
   readonly member: Member;
 }
 
-/** What a link observed about a member's health. */
+/** An observation that a link made about a member's health. */
 export interface LinkEvidence {
   readonly node: NodeId;
   readonly address: string;
   /**
    * `refused`: nothing listens at the member's port. `reset`: the connection broke. `closed`: it ended gracefully.
-   * `heard`: bytes arrived. `silent`: the link is open and does not answer, while others do.
+   * `heard`: data arrived. `silent`: the link is open but receives nothing, while other links do.
    */
   readonly kind: 'refused' | 'reset' | 'closed' | 'heard' | 'silent';
   /** For `heard`: how long ago the last bytes arrived. @defaultValue 0 */
@@ -61,7 +60,7 @@ export interface TableDigest {
 export interface DigestSource {
   /** The current digest of this node's own rows. */
   own(): TableDigest;
-  /** Takes another node's digest. Called often, so it MUST be cheap. */
+  /** Receives another node's digest. Called often, so it MUST be cheap. */
   heard(from: NodeId, digest: TableDigest): void;
 }
 
@@ -69,7 +68,7 @@ export interface DigestSource {
 export interface Membership {
   /** This node. `incarnation` and `metadata` change while it runs, and so may `epoch`. */
   readonly self: Member;
-  /** Optional. The same as `self.epoch`, without making a `Member`. */
+  /** Optional. Equals `self.epoch`, without creating a `Member`. */
   readonly ownEpoch?: number;
   /** All members that were not removed, including this node, in no particular order. */
   members(): readonly Member[];
@@ -81,33 +80,34 @@ export interface Membership {
   listen(listener: (event: MemberEvent) => void): Unlisten;
   /** Sends a table's digest with gossip. Use the same name on every node, and at most 16 names. */
   attachDigest(name: string, source: DigestSource): Unlisten;
-  /** Takes what a link observed. It can shorten or end a suspicion; it never removes a member by itself. */
+  /** Reports an observation of a link. It can shorten or end a suspicion, but never removes a member by itself. */
   report(evidence: LinkEvidence): void;
   /**
-   * Optional. The highest epoch of a name whose lives have all ended, however long ago. 0 if it is unknown. A node whose clock was set back
-   * learns it from its peers.
+   * Optional. The highest epoch of a name whose processes have all ended, however long ago, or 0 if it is unknown. A
+   * node whose clock was set back learns it from its peers.
    */
   findLastEpoch?(name: string): number;
   /**
-   * Optional. Takes an epoch of an earlier life of this node, as an authenticated peer knows it. If it is higher than the current one, this
-   * node starts a new life above it, and `self.epoch` changes.
+   * Optional. Learns an earlier epoch of this node from an authenticated peer. If it is higher than the current one,
+   * this node starts a new generation above it, and `self.epoch` changes.
    */
   learnOwnEpoch?(epoch: number): void;
   /**
-   * Optional. Until the returned function is called, asks `isIgnored` about each datagram of these lives, and drops it for true, so that
-   * they remove this node. `isIgnored` must not call the membership. A later call replaces an earlier one.
+   * Optional. Until the returned function is called, drops each datagram from these members (at these epochs) for which
+   * `isIgnored` returns true, so that they remove this node. `isIgnored` must not call the membership. A later call
+   * replaces an earlier one.
    */
   ignore?(members: readonly Member[], isIgnored: (member: Member) => boolean): Unlisten;
   /** Changes this node's metadata, up to `memberMetadataBytesMax` bytes. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;
   /**
-   * Resolves when this node listens and is a member: a seed answered, or it is the first node. Rejects with
+   * Resolves when this node listens and is a member: a seed responded, or it is the first node. Rejects with
    * `name-taken`, `join-failed` or `incompatible`; then nothing is left running.
    */
   start(): Promise<void>;
-  /** Announces that this node leaves, and waits until enough members were told, at most `timeoutMs`. */
+  /** Announces that this node leaves, and waits until enough members were notified, at most `timeoutMs`. */
   leave(timeoutMs: number): Promise<void>;
-  /** Stops at once without telling the others. Idempotent. */
+  /** Stops immediately without notifying the others. Idempotent. */
   stop(): Promise<void>;
 }
 
@@ -132,7 +132,10 @@ export interface Gossip {
    * too many messages wait.
    */
   spread(topic: string, bytes: Uint8Array): void;
-  /** Sends a message to one member in one datagram. Returns false if that life is not a member. Throws `too-large`. */
+  /**
+   * Sends a message to one member in one datagram. Returns false if no member has that name and epoch. Throws
+   * `too-large`.
+   */
   send(to: NodeId, topic: string, bytes: Uint8Array): boolean;
   /** Calls the listener for messages on a topic from other members, never inside another call of this membership. */
   listen(topic: string, listener: (message: GossipMessage) => void): Unlisten;
@@ -147,8 +150,8 @@ export interface MembershipHealth {
   /** How late the event loop was at its last stall. 0 once it runs on time again. */
   readonly lagMs: number;
   /**
-   * True if nothing at all is heard from two or more peers although timers run on time. Then this node's own network
-   * is at fault.
+   * True if nothing at all arrives from two or more peers although timers run on time. This node's own network is then
+   * the likely cause.
    */
   readonly deaf: boolean;
 }
@@ -157,7 +160,7 @@ export interface MembershipHealth {
 export interface PartitionState {
   /** Members that are reachable or failed, including this node. Members that left, or are known to have ended, do not count. */
   readonly knownCount: number;
-  /** Those of them that failed. Suspects do not count. */
+  /** Known members that have failed. Suspects do not count. */
   readonly lostCount: number;
   /** Becomes true when half of the known members are lost, and false when only a quarter is. */
   readonly partitioned: boolean;

@@ -4,8 +4,8 @@ import { KeyLimit } from '../../base/time/rate-limit.js';
 import type { ForeignReason } from './machine/swim-effects.js';
 
 /**
- * Logs that another node has a different label or key. Neither node answers the other, so this mistake shows nowhere else. At most one line
- * per minute and reason.
+ * Logs that another node has a different label or key. Neither node responds to the other, so this mistake shows
+ * nowhere else. Writes at most one line per minute and reason.
  */
 export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;
@@ -13,17 +13,17 @@ export class ForeignDatagramLog {
   readonly #doubtsLabel: () => boolean;
   readonly #limit = new KeyLimit(60_000, Object.keys(texts).length);
 
-  /** `doubtsLabel` returns true while another label may be a mistake. */
+  /** `doubtsLabel` returns true while a different label may be a mistake. */
   constructor(clock: Pick<Clock, 'now'>, logger: Logger, doubtsLabel: () => boolean) {
     this.#clock = clock;
     this.#logger = logger;
     this.#doubtsLabel = doubtsLabel;
   }
 
-  /** A datagram from `address` was refused. */
+  /** Logs that a datagram from `address` was rejected. */
   refused(address: string, reason: ForeignReason): void {
     if (!this.#limit.take(reason, this.#clock.now())) return;
-    // Labels exist to keep clusters apart. Only a node that found no cluster may have a wrong one.
+    // Labels exist to keep clusters apart, so warn only if this node found no cluster and may have the wrong one.
     if (reason === 'other-label' && !this.#doubtsLabel()) this.#logger.info(texts[reason], { address });
     else this.#logger.warn(texts[reason], { address });
   }

@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 
-/** The wait of `start` until this node knows the other members. */
+/** Lets `start` wait until this node knows the other members, and remembers the last failed seed lookup. */
 export class Join {
   readonly #clock: Clock;
   #settle: ((fault: ClusterError | undefined) => void) | undefined;
@@ -16,7 +16,7 @@ export class Join {
     return this.#settle !== undefined;
   }
 
-  /** Why the last look-up of a seed failed. `undefined` if none did. */
+  /** The error of the last failed seed lookup. `undefined` if none failed. */
   get lookUpFault(): unknown {
     return this.#lookUpFault;
   }
@@ -25,7 +25,7 @@ export class Join {
     this.#lookUpFault = fault;
   }
 
-  /** Resolves with the fault that `end` is given, or with `undefined` after `timeoutMs`. */
+  /** Resolves with the error that is passed to `end`, or with `undefined` after `timeoutMs`. */
   wait(timeoutMs: number): Promise<ClusterError | undefined> {
     return new Promise((resolve) => {
       this.#settle = resolve;
@@ -33,7 +33,7 @@ export class Join {
     });
   }
 
-  /** Ends the wait. A fault says why this node must not join. */
+  /** Ends the wait. `fault` is set if this node must not join. */
   end(fault: ClusterError | undefined): void {
     this.#cancelTimer?.();
     this.#settle?.(fault);

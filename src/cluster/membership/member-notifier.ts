@@ -3,8 +3,9 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { MemberEvent } from './api.js';
 
 /**
- * Gives member events to listeners, in order, and never while the state machine runs: a listener may call the
- * membership again. Events of a datagram or a tick follow at its end, events of a user's call in the next turn.
+ * Delivers member events to listeners in order, and never while the state machine runs, because a listener may call the
+ * membership again. Events caused by a datagram or a tick are delivered at its end, and those caused by a user's call
+ * in the next turn.
  */
 export class MemberNotifier {
   readonly #clock: Clock;
@@ -21,17 +22,17 @@ export class MemberNotifier {
     return this.#listeners.add(listener);
   }
 
-  /** Keeps an event until the next `flush`. */
+  /** Queues an event until the next `flush`. */
   add(event: MemberEvent): void {
     this.#waiting.push(event);
   }
 
-  /** Gives the kept events to the listeners. */
+  /** Delivers the queued events to the listeners. */
   flush(): void {
     if (this.#telling) return;
     this.#telling = true;
     try {
-      // Calls by listeners may add further events. They follow afterwards.
+      // Listeners may cause further events, which are delivered afterwards.
       while (this.#waiting.length > 0) {
         const events = this.#waiting;
         this.#waiting = [];
@@ -42,7 +43,7 @@ export class MemberNotifier {
     }
   }
 
-  /** Does the same in the next turn. */
+  /** Schedules a `flush` after this turn of the event loop. */
   flushLater(): void {
     if (this.#planned || this.#waiting.length === 0) return;
     this.#planned = true;

@@ -1,7 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { ClusterWatch, Member, MemberEvent, Membership, PartitionState } from './api.js';
 
-/** What `members$` emits: first all members, then each change. */
+/** An event of `members$`: first a snapshot of all members, then each change. */
 export type MembersEvent = { readonly kind: 'snapshot'; readonly members: readonly Member[] } | MemberEvent;
 
 /** The members of a running node. Each subscriber gets its own snapshot and every change after it. */

@@ -2,7 +2,7 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import type { SwimFault } from './machine/swim-effects.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 
-/** The error for a join that got no answer in time. */
+/** The error for a join that got no response in time. */
 export function joinFailed({ seeds, joinTimeoutMs }: ResolvedSwimMembershipOptions, cause: unknown): ClusterError {
   const asked =
     typeof seeds === 'function' ? 'no seed' : `none of the seeds ${[seeds].flat().join(', ').slice(0, 300)}`;
@@ -12,7 +12,7 @@ export function joinFailed({ seeds, joinTimeoutMs }: ResolvedSwimMembershipOptio
   return new ClusterError('join-failed', `${asked} answered within ${joinTimeoutMs} ms${why}: ${remedy}`, { cause });
 }
 
-/** Turns the reason why this node may not join, or not stay, into an error that says what to do. */
+/** Converts the reason why this node may not join, or not stay, into an error that says what to do. */
 export function toClusterError(name: string, fault: SwimFault): ClusterError {
   if (fault.kind === 'name-taken') {
     const text = `another node named ${name} answers at ${fault.address}; give this one another name, or stop that one`;

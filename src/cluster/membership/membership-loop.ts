@@ -1,17 +1,20 @@
 import { type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.js';
 
-/** What the loop runs. */
+/** The state machine that a `MembershipLoop` drives. */
 export interface MembershipLoopUser {
   /** Time of the next `tick`. Infinity for none. */
   readonly nextAt: number;
   tick(): void;
-  /** The event loop stood still for this time. What arrived meanwhile has been delivered. */
+  /**
+   * Called after the event loop was blocked for this time, once the datagrams that arrived meanwhile have been
+   * delivered.
+   */
   stalled(stallMs: number): void;
-  /** Timers run on time again. */
+  /** Called when timers run on time again after a stall. */
   onTime(): void;
 }
 
-/** When a loop counts as late. */
+/** Thresholds for detecting stalls. */
 export interface MembershipLoopTimes {
   /** Delay of a timer above which the event loop counts as blocked. */
   readonly stallMs: number;
@@ -20,9 +23,9 @@ export interface MembershipLoopTimes {
 }
 
 /**
- * Calls a state machine when its time has come, and notices stalls of the event loop. After a stall, Node may run an
- * expired timer before it delivers packets that arrived earlier, and it delivers at most 32 datagrams per turn. So
- * the loop waits until a turn brings nothing new, and only then lets the state machine decide about silent members.
+ * Ticks a state machine when it is due, and detects stalls of the event loop. After a stall, Node.js may run an expired
+ * timer before it delivers datagrams that arrived earlier, and it delivers at most 32 per turn. So the loop waits until
+ * a turn brings no new datagram, and only then lets the state machine judge silent members.
  */
 export class MembershipLoop {
   readonly #clock: Clock;
@@ -30,6 +33,7 @@ export class MembershipLoop {
   readonly #user: MembershipLoopUser;
   #cancel: CancelTimer | undefined;
   #dueAt = Number.POSITIVE_INFINITY;
+  /** True while the loop waits for the datagrams that queued up during a stall. No timer is set meanwhile. */
   #draining = false;
   #heard = 0;
   #late = false;
@@ -51,7 +55,7 @@ export class MembershipLoop {
     this.#disarm();
   }
 
-  /** Notes that a datagram arrived. */
+  /** Records that a datagram arrived. */
   heard(): void {
     this.#heard += 1;
   }
@@ -107,5 +111,8 @@ export class MembershipLoop {
   }
 }
 
-/** At 32 datagrams per turn, this empties the largest socket buffer that operating systems provide. */
+/**
+ * Maximum turns to wait for queued datagrams. At 32 per turn, this empties the largest socket buffer that operating
+ * systems provide.
+ */
 const drainTurnsMax = 128;

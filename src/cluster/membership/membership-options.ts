@@ -11,22 +11,23 @@ export interface SwimMembershipOptions {
   readonly name: string;
   /** `host:port` where other nodes reach this one. Behind NAT it differs from the address of the socket. */
   readonly address: string;
-  /** The epoch of this life. @defaultValue taken from the clock */
+  /** The epoch of this run of the node. @defaultValue taken from the clock */
   readonly epoch?: number;
-  /** Numbers of the protocol. A profile sets them together. */
+  /** Parameters of the protocol. A profile sets them together. */
   readonly swim?: Partial<SwimOptions>;
   /**
-   * Addresses to ask for the members. Without any, or with only this node's own, the node is the first.
+   * Addresses at which to join. Without any, or with only this node's own, the node is the first.
    * @defaultValue []
    */
   readonly seeds?: SeedSource;
   /**
-   * The seeds are default addresses where nodes may be or not. Then it is no fault if none answers, and it is not logged as one.
+   * True if the seeds are default addresses where there may be no node. It is then normal that none responds, and no
+   * warning is logged.
    * @defaultValue false
    */
   readonly hasGuessedSeeds?: boolean;
   /**
-   * How long `start` waits for a seed's answer. A higher value delays the first node of a cluster; with a lower one,
+   * How long `start` waits for a seed's response. A higher value delays the first node of a cluster; with a lower one,
    * a node of a large cluster may start alone for a moment.
    * @defaultValue 3000
    */
@@ -34,13 +35,13 @@ export interface SwimMembershipOptions {
   /** First wait between two attempts to join. It doubles, with jitter, up to one second. @defaultValue 200 */
   readonly joinRetryMs?: number;
   /**
-   * If no seed answers in time, rejects `start` with `join-failed` instead of starting alone and asking on.
+   * If no seed responds in time, rejects `start` with `join-failed` instead of starting alone and retrying.
    * @defaultValue false
    */
   readonly joinRequired?: boolean;
   /**
-   * Time between two questions to seeds that are no members. Up to ten times as often while this node is alone. There
-   * is no last attempt.
+   * Interval at which seeds that are not members are contacted, indefinitely. Up to ten times as often while this node
+   * is alone.
    * @defaultValue 30000
    */
   readonly seedRetryMs?: number;
@@ -71,7 +72,7 @@ export interface ResolvedSwimMembershipOptions extends Required<
 > {
   readonly epoch: number | undefined;
   readonly swim: SwimOptions;
-  /** For seeds without a port: the port of `address`. */
+  /** The port for seeds that have none: the port of `address`. */
   readonly seedPort: number;
 }
 
@@ -108,23 +109,23 @@ function fail(name: string, value: unknown, expected: string): never {
   throw new ClusterError('invalid-options', `${name} is ${JSON.stringify(value)}; it must be ${expected}`);
 }
 
-/** What a profile sets. Spread it into the options and change what differs. */
+/** The options that a profile sets. Spread it into the options and override what differs. */
 export type MembershipProfile = Pick<
   SwimMembershipOptions,
   'swim' | 'joinTimeoutMs' | 'joinRetryMs' | 'seedRetryMs' | 'stallMs'
 >;
 
-/** For nodes on one machine. The sixteen default ports there answer at once or not at all. */
+/** The profile for nodes on one machine, where the sixteen default ports respond immediately or not at all. */
 export function localMembership(): MembershipProfile {
   return { swim: localSwim(), joinTimeoutMs: 250, joinRetryMs: 60, seedRetryMs: 5000 };
 }
 
-/** For one data centre with about `nodes` nodes. */
+/** The profile for one data centre with about `nodes` nodes. */
 export function lanMembership(nodes: number): MembershipProfile {
   return { swim: lanSwim(nodes), joinTimeoutMs: 3000, joinRetryMs: 200, seedRetryMs: 30_000 };
 }
 
-/** For several sites with about `nodes` nodes. */
+/** The profile for several sites with about `nodes` nodes. */
 export function wanMembership(nodes: number): MembershipProfile {
   return { swim: wanSwim(nodes), joinTimeoutMs: 10_000, joinRetryMs: 500, seedRetryMs: 60_000, stallMs: 100 };
 }

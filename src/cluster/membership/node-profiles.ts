@@ -16,7 +16,7 @@ export interface Profile {
 
 /** The first port that a node tries. Gossip (UDP) and links (TCP) share it. IANA has not assigned it. */
 export const defaultPort = 7700;
-/** The number of ports that `local()` tries, and looks for other nodes on. */
+/** The number of ports that `local()` tries to listen on, and searches for other nodes. */
 export const localPortsMax = 16;
 
 /**

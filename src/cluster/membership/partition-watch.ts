@@ -8,20 +8,23 @@ import type { MemberEvent, PartitionState } from './api.js';
 import { UserListeners } from './user-listeners.js';
 
 /**
- * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed
- * less than `memoryMs` ago. Members that left gracefully, or are known to have ended, are forgotten.
- * A partition begins when half is lost and ends when only a quarter is, so that it does not begin and end repeatedly.
+ * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed less
+ * than `memoryMs` ago. Members that left gracefully, or whose process is known to have ended, are forgotten. A
+ * partition begins when half are lost and ends when only a quarter are, so that the state does not flap.
  */
 export class PartitionWatch {
   readonly #clock: Clock;
   readonly #lost = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
-  /** The epochs of members that have ended, and have not been removed yet. */
+  /** The epoch of each member whose process is known to have ended, so that its failure does not count as a loss. */
   readonly #ended = new BoundedMap<string, number>(endedMax);
   readonly #listeners: UserListeners<PartitionState>;
   #reachable = 1;
   #partitioned = false;
   #quorum = true;
-  /** False until this node has first reached a majority. Its start is no partition that must heal to a quarter. */
+  /**
+   * False until this node has first reached a majority. Until then the hysteresis does not apply, because starting up
+   * is not a partition.
+   */
   #hasHadQuorum = false;
 
   /** The members in `expected` count as lost until they join. */
@@ -52,7 +55,10 @@ export class PartitionWatch {
     throw new ClusterError('quorum-lost', `${lostCount} of ${knownCount} known members are out of reach`);
   }
 
-  /** Takes a membership event, in order. `reachable` is the number of members after it, including this node. */
+  /**
+   * Applies a membership event; events must come in order. `reachable` is the number of members after it, including
+   * this node.
+   */
   observe(event: MemberEvent, reachable: number): void {
     const { name, epoch } = event.member;
     if (event.kind === 'failed') {
@@ -66,7 +72,10 @@ export class PartitionWatch {
     this.#judge();
   }
 
-  /** Takes proof that a life is over, before or after its failure. A running member that is named here can give both sides of a partition a quorum. */
+  /**
+   * Stops counting a member whose process has provably ended, before or after it is declared failed. Naming a running
+   * member here can give both sides of a partition a quorum.
+   */
   markEnded({ name, epoch }: NodeId): void {
     this.#ended.set(name, epoch);
     if (this.#lost.get(name)?.epoch !== epoch) return;
@@ -100,8 +109,8 @@ export class PartitionWatch {
 
 /** How long a failed member counts as lost. */
 const memoryMs = 3_600_000;
-/** If more members end at the same moment, the first ones count as lost. */
+/** Maximum entries of `#ended`. If more members end at the same moment, the first ones count as lost. */
 const endedMax = 1024;
 const beginShare = 0.5;
-/** Slightly above a quarter, so that exactly a quarter ends the partition. */
+/** Share of lost members below which a partition ends. Slightly above a quarter, so that exactly a quarter ends it. */
 const endShare = 0.2501;

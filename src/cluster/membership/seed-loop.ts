@@ -3,30 +3,30 @@ import { jitterMs, type Random } from '../../base/random.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { SeedFinder, type SeedOptions } from './seeds.js';
 
-/** What the loop needs from the membership. */
+/** The membership, as `SeedLoop` sees it. */
 export interface SeedLoopUser {
   /** True while `start` waits. */
   readonly isJoining: boolean;
   /** True while no other member is known. */
   readonly isAlone: boolean;
-  /** Asks these addresses. Those of live members are left out. */
+  /** Sends a join request to these addresses, skipping those of live members. */
   contact(addresses: readonly string[]): void;
   /** Returns true if a live member has this address. */
   isMemberAt(address: string): boolean;
-  /** Called when a look-up failed. */
+  /** Called when a seed lookup failed. */
   lookUpFailed(fault: unknown): void;
 }
 
-/** How often seeds are asked. */
+/** The seeds, and how often they are contacted. */
 export interface SeedLoopOptions extends SeedOptions {
   readonly joinRetryMs: number;
   readonly seedRetryMs: number;
 }
 
 /**
- * Asks seeds: quickly during the join, slowly and without end afterwards, so that two halves of a cluster meet again
- * even after they have forgotten each other. Names are looked up for each attempt. A seed that stays silent is asked
- * up to ten times less often.
+ * Contacts the seeds: frequently during the join, and slowly but indefinitely afterwards, so that two halves of a
+ * cluster merge even after they have forgotten each other. Names are resolved for each attempt. Seeds that stay silent
+ * are contacted up to ten times less often.
  */
 export class SeedLoop {
   readonly #clock: Clock;
@@ -35,6 +35,7 @@ export class SeedLoop {
   readonly #user: SeedLoopUser;
   readonly #finder: SeedFinder;
   #cancel: CancelTimer | undefined;
+  /** Consecutive attempts that contacted at least one seed. Determines the backoff. */
   #attempts = 0;
   #running = false;
 
@@ -78,7 +79,7 @@ export class SeedLoop {
     this.#cancel = this.#clock.setTimer(at, () => void this.#attempt());
   }
 
-  /** Resolves when the look-ups have ended or the time is over. A late result still counts. */
+  /** Resolves when the lookups have ended or `durationMs` has passed. A late result is still used. */
   #within(durationMs: number, lookUp: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.setTimer(after(this.#clock.now(), durationMs), resolve);
@@ -103,6 +104,7 @@ export class SeedLoop {
 }
 
 const joinRetryMaxMs = 1000;
+/** Maximum factor by which `seedRetryMs` grows while seeds stay silent. */
 const slowest = 10;
-/** Seeds that are known are asked again at the latest after this time, even if the look-up of another one hangs. */
+/** How long an attempt waits for its lookups, so that one that hangs does not stop the retries of the other seeds. */
 const lookUpMaxMs = 10_000;

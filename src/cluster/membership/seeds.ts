@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 
 /**
- * Where seeds come from. A text lists seeds, separated by commas or white space:
+ * Where seeds come from. A string lists seeds, separated by commas or white space:
  *
  * - `host:port`, `[ipv6]:port`, or a host without a port for the default port
  * - `dns:name` or `dns:name:port`: all addresses of a name
@@ -12,20 +12,20 @@ import type { HostResolver } from '../../io/transport/host-resolver.js';
  * - `file:path`: the list in a file
  *
  * All of them are looked up for each attempt. A function is called for each attempt too; use one for a list that is
- * kept elsewhere.
+ * stored elsewhere.
  */
 export type SeedSource = string | readonly string[] | (() => Promise<string | readonly string[]>);
 
-/** What the look-up of seeds needs. */
+/** The seeds, and how to resolve them. */
 export interface SeedOptions {
   readonly source: SeedSource;
-  /** For seeds without a port. */
+  /** The port for seeds that have none. */
   readonly defaultPort: number;
-  /** Without one, host names go to the socket unchanged. */
+  /** Resolves names. If undefined, host names go to the socket unchanged. */
   readonly resolver: HostResolver | undefined;
 }
 
-/** Takes the results of a look-up. */
+/** Receives the results of a lookup. */
 export interface SeedListener {
   /** Addresses that were not reported before. */
   found(addresses: readonly string[]): void;
@@ -33,17 +33,17 @@ export interface SeedListener {
   failed(fault: unknown): void;
 }
 
-/** Looks up seeds. A slow or failed look-up of one seed does not delay the others. */
+/** Resolves seeds to addresses. A slow or failed lookup of one seed does not delay the others. */
 export class SeedFinder {
   readonly #options: SeedOptions;
-  /** Look-ups in progress. One that hangs is not started again, because Node has only a few threads for them. */
+  /** Lookups in progress. One that hangs is not started again, because Node.js has only a few threads for them. */
   readonly #running = new Set<string>();
 
   constructor(options: SeedOptions) {
     this.#options = options;
   }
 
-  /** Reports at most `seedsMax` addresses, each as soon as it is known. Resolves when all look-ups have ended. */
+  /** Reports at most `seedsMax` addresses, each as soon as it is known. Resolves when all lookups have ended. */
   async find(listener: SeedListener): Promise<void> {
     const seen = new Set<string>();
     const lookUpOne = async (text: string): Promise<void> => {
@@ -62,7 +62,7 @@ export class SeedFinder {
     await Promise.all(texts.map((text) => (listPattern.test(text) ? lookUpList(text) : lookUpOne(text))));
   }
 
-  /** Runs a look-up, unless it is still running from an earlier attempt. Returns nothing then, and if it fails. */
+  /** Runs a lookup. Returns an empty list if it fails, or if it is still running from an earlier attempt. */
   async #once(key: string, listener: SeedListener, look: () => Promise<readonly string[]>): Promise<readonly string[]> {
     if (this.#running.has(key)) return [];
     this.#running.add(key);
@@ -77,7 +77,7 @@ export class SeedFinder {
   }
 }
 
-/** Throws `invalid-options` for a text that is no seed. */
+/** Throws `invalid-options` for a string that is not a valid seed. */
 export function checkSeeds(source: SeedSource): void {
   if (typeof source === 'function') return;
   for (const text of splitSeeds(source)) {
@@ -91,7 +91,7 @@ export function hasNoSeeds(source: SeedSource, own: string): boolean {
   return typeof source !== 'function' && splitSeeds(source).every((text) => text === own);
 }
 
-/** Addresses that one attempt asks. A service with a thousand containers needs no more. */
+/** Maximum addresses contacted per attempt. Even a service with a thousand containers needs no more. */
 const seedsMax = 64;
 const servicePrefix = 'srv:';
 const namePrefix = 'dns:';
@@ -106,7 +106,7 @@ async function readList(text: string, resolver: HostResolver | undefined): Promi
   return splitSeeds(await resolver.readList(kind, name)).filter((seed) => !listPattern.test(seed));
 }
 
-/** The function belongs to the program, so it may return anything. */
+/** Calls the user's seeds function and validates its result. */
 async function callSource(source: () => Promise<unknown>): Promise<readonly string[]> {
   const given = await source();
   const texts: unknown[] = Array.isArray(given) ? given : [given];

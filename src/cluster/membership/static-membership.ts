@@ -31,7 +31,6 @@ export interface StaticNode {
   readonly address: string;
 }
 
-/** What a static membership needs. */
 export interface StaticMembershipDeps {
   readonly clock: Clock;
   readonly random: Random;
@@ -49,17 +48,25 @@ export interface StaticMembershipOptions {
   readonly metadata?: Uint8Array;
   /** Cluster keys for the links. Nothing is encrypted here. @defaultValue none */
   readonly keys?: readonly Uint8Array[];
-  /** After this time as a suspect, a member counts as failed and its state is dropped. @defaultValue 4500 */
+  /** Time as a suspect after which a member counts as failed and its state is dropped. @defaultValue 4500 */
   readonly failAfterMs?: number;
-  /** The same for a suspect whose port refuses connections. A relay must be found in this time. @defaultValue 1000 */
+  /**
+   * Replaces `failAfterMs` for a suspect whose port refuses connections. A relay must be found in this time. @defaultValue
+   * 1000
+   */
   readonly refusedFailAfterMs?: number;
 }
 
-/** With the time to notice a silent link and to take the data over, this stays within 10 s. A lower value would make a short pause a failure. */
+/**
+ * Default of `failAfterMs`. Together with detecting a silent link and failing over the data, it stays within 10 s. A
+ * lower value would turn a short pause into a failure.
+ */
 const usualFailAfterMs = 4500;
-/** Nothing listens at the port of a suspect, so its process has ended. */
+/**
+ * Default of `refusedFailAfterMs`. It is short, because a suspect on whose port nothing listens has probably exited.
+ */
 const usualRefusedFailAfterMs = 1000;
-/** A suspicion is counted in such steps, so a time in which this process was blocked counts as one step. */
+/** Step in which a suspicion is counted down, so that a stall of this process counts as a single step. */
 const stepMs = 250;
 
 /** Epoch of a member that no link has reached yet. Links dial such a member by name and address. */
@@ -67,11 +74,13 @@ export const unknownEpoch = 0;
 
 /**
  * Membership by a fixed list, for clusters that never change and networks that gossip cannot pass. It sends nothing
- * itself. All nodes on the list are members at once, `suspect` and with an unknown epoch. A link that reaches one
- * makes it `alive`; the end or the silence of that link makes it `suspect`. After `failAfterMs` more, that life has
- * failed, and the member is `suspect` with an unknown epoch until its next life.
+ * itself, and relies on the evidence that the links pass to `report`.
  *
- * Metadata and table digests of other nodes do not travel here, and there is no user gossip. Tables are repaired over
+ * All listed nodes are members from the start, `suspect` and with `unknownEpoch`. A link that reaches one makes it
+ * `alive`, and the end or silence of that link makes it `suspect`. After `failAfterMs` more, that epoch is reported as
+ * `failed`, and the member is again `suspect` with `unknownEpoch`. A member is therefore never removed from the list.
+ *
+ * Metadata and table digests of other nodes are not exchanged, and there is no user gossip. Tables are repaired over
  * links alone.
  */
 export class StaticMembership implements Membership {
@@ -79,13 +88,14 @@ export class StaticMembership implements Membership {
   readonly watch: ClusterWatch;
   /** Not available: `spread` throws `invalid-options`, `send` returns false, and listeners get nothing. */
   readonly gossip: Gossip = noGossip;
-  /** The given keys, to change them while the node runs. `undefined` in a cluster without a key. */
+  /** The configured keys, for rotating them while the node runs. `undefined` in a cluster without a key. */
   readonly keyRing: KeyRing | undefined;
   readonly #clock: Clock;
   readonly #notifier: MemberNotifier;
   readonly #partition: PartitionWatch;
   readonly #digests = new TableDigests();
   readonly #members = new Map<string, Member>();
+  /** The countdown to `failed` of each suspect with a known epoch. */
   readonly #failTimers = new Map<string, { readonly leftMs: number; readonly cancel: CancelTimer }>();
   readonly #failAfterMs: number;
   readonly #refusedFailAfterMs: number;
@@ -117,7 +127,7 @@ export class StaticMembership implements Membership {
     const partition = new PartitionWatch(clock, deps.logger ?? silentLogger, others);
     this.#partition = partition;
     this.#notifier.listen((event) => {
-      // A failed member stays on the list, which must not count as its return.
+      // A failed member rejoins the list with an unknown epoch, which must not count as its return.
       if (isReached(event.member)) partition.observe(event, this.members().filter(isReached).length);
     });
     this.watch = {
@@ -146,7 +156,7 @@ export class StaticMembership implements Membership {
     return this.#notifier.listen(listener);
   }
 
-  /** Returns true if the start of a node waits for a link to this member: to every other one. */
+  /** True if a starting node waits for a link to this member, which holds for every other member. */
   isAwaited(member: Member): boolean {
     return member.name !== this.#self.name;
   }
@@ -160,12 +170,14 @@ export class StaticMembership implements Membership {
     const member = this.#members.get(name);
     if (this.#stopped || member === undefined || member === this.#self) return;
     if (evidence.kind === 'heard') this.#hear(member, epoch);
-    // The end of a link to an earlier life says nothing about this one.
+    // The end of a link to an earlier epoch says nothing about the current one.
     else if (epoch === member.epoch && epoch !== unknownEpoch) this.#suspect(member, evidence.kind);
     this.#notifier.flushLater();
   }
 
-  /** See `PartitionWatch.markEnded`. */
+  /**
+   * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
+   */
   markEnded(life: NodeId): void {
     this.#partition.markEnded(life);
   }
@@ -181,7 +193,7 @@ export class StaticMembership implements Membership {
     this.#notifier.flushLater();
   }
 
-  /** Never calls the listener: nodes of a fixed list do not report other lives of a name. */
+  /** Never calls the listener, because a fixed list does not detect another node with this node's name. */
   listenFault(): Unlisten {
     return () => undefined;
   }
@@ -230,7 +242,8 @@ export class StaticMembership implements Membership {
 
   #suspect(member: Member, kind: LinkEvidence['kind']): void {
     const known = this.#failTimers.get(member.name);
-    // A member that is alive may have a relayed link, and only a firewall refuses the direct one.
+    // A refused dial shortens only an existing suspicion. A live member may have a relayed link, with a firewall
+    // refusing the direct one.
     const hasEnded = kind === 'refused' && known !== undefined;
     const leftMs = hasEnded ? this.#refusedFailAfterMs : this.#failAfterMs;
     if (known === undefined) this.#change('suspect', { ...member, status: 'suspect' });

@@ -30,11 +30,22 @@ import { createDatagramSeal, createSwimMachine, type SwimMembershipDeps } from '
 import { SwimStreams } from './swim-streams.js';
 import { UserGossip } from './user-gossip.js';
 
-/** Membership by gossip: runs the state machine of `protocol/swim` with a socket and a clock. */
+/**
+ * Implements `Membership` by gossip. It is the driver of the pure `SwimMachine`: it feeds the machine datagrams, timer
+ * ticks and evidence from the links, and carries out its effects on the UDP socket. `SeedLoop` contacts the seeds, and
+ * `SwimStreams` carries probes over links where UDP is blocked.
+ *
+ * `start` resolves when the node has caught up with the members, or after `joinTimeoutMs`, when it starts alone if
+ * nobody responded. It rejects if the node is refused, or is alone despite `joinRequired`. `leave` announces the
+ * departure before it stops, and `stop` does not. A stopped instance cannot be restarted.
+ *
+ * Listeners are never called while the machine runs, so they may call back into the membership. Calls that can change
+ * the machine are followed by a flush of the queued events and by re-arming the timer.
+ */
 export class SwimMembership implements Membership {
   /** Health, partition and quorum. */
   readonly watch: ClusterWatch;
-  /** Small messages of users. */
+  /** Sends and receives small application messages. */
   readonly gossip: Gossip;
   readonly #deps: SwimMembershipDeps;
   readonly #logger: Logger;
@@ -51,6 +62,7 @@ export class SwimMembership implements Membership {
   readonly #partition: PartitionWatch;
   #started: Promise<void> | undefined;
   #isStopped = false;
+  /** Length of the last stall of the event loop. 0 once timers run on time again. */
   #lagMs = 0;
 
   constructor(deps: SwimMembershipDeps, options: SwimMembershipOptions) {
@@ -90,12 +102,12 @@ export class SwimMembership implements Membership {
     return this.#swim.view.ownEpoch;
   }
 
-  /** The state machine, read-only. Simulations and their checkers look at it. */
+  /** The state machine, read-only, for simulations and their checkers. */
   get swim(): Pick<SwimMachine, 'view' | 'counts' | 'phase'> {
     return this.#swim;
   }
 
-  /** The cluster keys, to change them while the node runs. `undefined` in a cluster without a key. */
+  /** The cluster keys, for rotating them while the node runs. `undefined` in a cluster without a key. */
   get keyRing(): KeyRing | undefined {
     return this.#datagramSeal?.ring;
   }
@@ -108,7 +120,7 @@ export class SwimMembership implements Membership {
     return this.#swim.view.findMember(name);
   }
 
-  /** Returns true if the start of a node waits for a link to this member: to every other one that is alive. */
+  /** True if a starting node waits for a link to this member, which holds for every other member that is alive. */
   isAwaited(member: Member): boolean {
     return member.status === 'alive' && member.name !== this.self.name;
   }
@@ -146,7 +158,9 @@ export class SwimMembership implements Membership {
     return () => this.#swim.ignore(undefined);
   }
 
-  /** See `PartitionWatch.markEnded`. */
+  /**
+   * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
+   */
   markEnded(life: NodeId): void {
     this.#partition.markEnded(life);
   }
@@ -276,7 +290,8 @@ export class SwimMembership implements Membership {
   }
 
   #createEffects(): SwimEffects {
-    // Projects that share the ports of one machine have labels in order to stay apart.
+    // Projects that share the default ports of one machine use labels to stay apart, so another label is then no
+    // mistake.
     const isKeptApart = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
     const foreign = new ForeignDatagramLog(
       this.#deps.clock,

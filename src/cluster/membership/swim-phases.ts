@@ -5,7 +5,10 @@ import type { Logger } from '../../base/logger.js';
 import type { SwimFault, SwimPhase } from './machine/swim-effects.js';
 import { toClusterError } from './membership-faults.js';
 
-/** Reports the phases of the state machine to listeners, one turn later: a listener may call the state machine again. */
+/**
+ * Reports the phase changes of the state machine to listeners. It does so one turn later, because a listener may call
+ * the state machine again.
+ */
 export class SwimPhases {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -48,7 +51,7 @@ export class SwimPhases {
     });
   }
 
-  /** Ends every wait, because the membership stops. */
+  /** Releases everyone who waits for a phase, because the membership is stopping. */
   stop(): void {
     this.#phases.tell('left');
   }

@@ -14,20 +14,19 @@ import type { Cipher, Secrets } from '../../base/secrets.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
 
-/** What membership by gossip needs. */
 export interface SwimMembershipDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** An open socket. The caller closes it after `stop`. */
   readonly socket: DatagramSocket;
-  /** Looks up the names of seeds. Without it they go to the socket unchanged. */
+  /** Resolves the names of seeds. If undefined, they go to the socket unchanged. */
   readonly resolver?: HostResolver;
   readonly logger?: Logger;
   readonly metrics?: Metrics;
-  /** Needed with `keys`. */
+  /** Required with `keys`, as is `secrets`. */
   readonly cipher?: Cipher;
   readonly secrets?: Secrets;
-  /** Shared by nodes that are simulated in one process. */
+  /** A catalogue shared by nodes that are simulated in one process. */
   readonly catalogue?: MemberCatalogue;
 }
 
@@ -51,7 +50,7 @@ export function createDatagramSeal(
   );
 }
 
-/** Creates the state machine of this life. */
+/** Creates the state machine, with a new epoch unless the options give one. */
 export function createSwimMachine(
   deps: SwimMembershipDeps,
   options: ResolvedSwimMembershipOptions,

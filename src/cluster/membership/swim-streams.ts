@@ -4,7 +4,8 @@ import type { Unlisten } from '../../base/listeners.js';
 import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';
 
 /**
- * Carries datagrams over links where UDP does not get through: one datagram there, one back. Without links it does nothing.
+ * Carries datagrams over links where UDP does not get through, as one request and one response. It does nothing until
+ * links are attached.
  */
 export class SwimStreams {
   readonly #receive: (from: string, bytes: Uint8Array) => void;
@@ -12,9 +13,10 @@ export class SwimStreams {
   #links: Links | undefined;
   #unserve: Unlisten | undefined;
   #openCount = 0;
+  /** The response captured while `receive` handles a datagram from a stream. */
   #answer: Uint8Array | undefined;
 
-  /** `receive` takes a datagram. What it sends to the same address before it returns is the answer. */
+  /** `receive` handles a datagram. Whatever it sends to the same address before it returns is the response. */
   constructor(receive: (from: string, bytes: Uint8Array) => void, timeoutMs: number) {
     this.#receive = receive;
     this.#timeoutMs = timeoutMs;
@@ -32,14 +34,14 @@ export class SwimStreams {
     this.#links = undefined;
   }
 
-  /** Takes an answer to a datagram that came over a stream. Returns false for any other address. */
+  /** Captures the response to a datagram that arrived over a stream. Returns false for any other address. */
   takeAnswer(to: string, bytes: Uint8Array): boolean {
     if (to !== streamAddress) return false;
     this.#answer = bytes.slice();
     return true;
   }
 
-  /** Sends a datagram as a request over a stream. `receive` gets the answer, if there is one. */
+  /** Sends a datagram as a request over a stream. `receive` gets the response, if there is one. */
   exchange(address: string, name: string, bytes: Uint8Array): void {
     if (this.#links === undefined || this.#openCount >= exchangesMax) return;
     this.#openCount += 1;
@@ -64,7 +66,7 @@ export class SwimStreams {
   }
 }
 
-/** Stands for the sender of a datagram that came over a stream. */
+/** Pseudo-address of the sender of a datagram that arrived over a stream. */
 const streamAddress = 'stream';
-/** Exchanges in progress. A node probes one member at a time, so more of them mean that streams hang. */
+/** Maximum concurrent exchanges. A node probes one member at a time, so more than this means that streams hang. */
 const exchangesMax = 8;

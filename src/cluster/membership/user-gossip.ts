@@ -10,7 +10,7 @@ import { UserListeners } from './user-listeners.js';
 /** Sends the messages of `UserGossip`. */
 export type GossipSender = Pick<Gossip, 'spread' | 'send'>;
 
-/** Checks users' messages on their way out, and gives incoming ones to the listeners of their topic. */
+/** Validates outgoing application messages, and delivers incoming ones to the listeners of their topic. */
 export class UserGossip implements Gossip {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -45,7 +45,10 @@ export class UserGossip implements Gossip {
     };
   }
 
-  /** Gives a message to the listeners of its topic, one turn later: a listener may call the membership again. */
+  /**
+   * Delivers a message to the listeners of its topic. It does so one turn later, because a listener may call the
+   * membership again.
+   */
   receive(message: GossipMessage): void {
     if (!this.#topics.has(message.topic)) return;
     this.#clock.afterTurn(() => this.#topics.get(message.topic)?.tell(message));

@@ -2,7 +2,10 @@ import { thrownToFields } from '../../base/handler-bugs.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
 
-/** Listeners of the program. If one of them throws, or rejects later, that is logged, and the others are still called. */
+/**
+ * Listeners that the application has registered. If one throws or rejects, the error is logged and the others are still
+ * called.
+ */
 export class UserListeners<T> {
   readonly #logger: Logger;
   readonly #subject: string;

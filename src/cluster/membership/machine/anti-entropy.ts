@@ -10,43 +10,55 @@ import type { PacketHead } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 import { pickSlots } from './probe-order.js';
 
-/** The sender of a question or an answer. */
+/** The sender of a sync request or response. */
 export interface SyncPeer {
   readonly address: string;
-  /** -1 for an unknown sender. */
+  /** The sender's slot in the member table, or -1 if it is unknown. */
   readonly slot: number;
-  /** Longest answer that may go there. No limit for a sender that proved to have the cluster key. */
+  /**
+   * Maximum size of a response to this sender, against amplification. Unlimited for a sender that proved to have the
+   * cluster key.
+   */
   readonly answerBytesMax?: number;
 }
 
 /**
  * Repairs member tables that differ. There is no periodic exchange of full tables: each acknowledgement carries a
- * digest, and a node requests only the ranges that differ.
+ * digest, and a node whose table differs pulls only the ranges (leaves) with a different hash. A joining node also
+ * fetches its first members this way.
  *
- * A request brings what the other node knows. If the tables still differ, the other node is told and asks in turn.
- * Requests are rare while updates are spreading, become rarer if they bring nothing, and answers are limited in rate.
- * Whether a request brought anything is decided when the next one is due, because datagrams overtake each other: the
- * end of an answer can arrive before its content.
+ * A request (`sync`) contains the leaf hashes. The response is a series of records and a `sync-end` with the
+ * responder's digest. If the tables still differ, the requester sends its own digest back, so that the other node can
+ * pull in turn.
+ *
+ * Requests are rare while gossip is still spreading updates, and back off if they change nothing. Responses are
+ * rate-limited. Whether a request changed anything is only decided when the next one is due, because datagrams can be
+ * reordered: the end of a response can arrive before its content.
  */
 export class AntiEntropy {
   readonly #parts: SwimParts;
   readonly #facts: Facts;
   readonly #outbox: Outbox;
   readonly #picked: number[] = [];
+  /** Earliest time at which a differing digest triggers a request. */
   #nextPullAt: MonotonicMs;
+  /** Current interval between requests. It grows while completed requests change nothing. */
   #waitMs: number;
+  /** Time of the next request that is sent without a differing digest, or infinity. */
   #eagerAt = Number.POSITIVE_INFINITY;
   #eagerUntil: MonotonicMs;
+  /** The peer of the last request, until its `sync-end` arrives. */
   #asked: SyncPeer | undefined;
-  /** Nodes that answered this node's join and have not sent their members yet. */
+  /** Nodes that responded to this node's join and have not sent their members yet. */
   readonly #welcomers = new Map<string, SyncPeer>();
   #firstTries = 0;
-  /** The largest number of live members in the answers to a new node. 0 before the first answer. */
+  /** The largest number of live members in the responses to a new node. 0 before the first response. */
   #expectedCount = 0;
   #caughtUp = false;
+  /** Hash of the table when the last request was sent. */
   #hashBefore = 0;
   #askedAt: MonotonicMs;
-  /** True once the last answer ended. Before that, silence may be a lost packet. */
+  /** True once the response to the last request has ended. Until then, an unchanged table may only mean packet loss. */
   #isAnswered = false;
   readonly #rate: RateLimit;
 
@@ -66,7 +78,7 @@ export class AntiEntropy {
     return this.#eagerAt;
   }
 
-  /** True once this node knows as many members as the nodes that answered its join. Stays false if none did. */
+  /** True once this node knows as many members as the nodes that responded to its join. Stays false if none did. */
   get hasCaughtUp(): boolean {
     const isTold = this.#expectedCount > 0 && this.#welcomers.size === 0;
     this.#caughtUp ||= isTold && this.#parts.table.liveCount >= this.#expectedCount;
@@ -74,8 +86,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Sends a new node's first question: it introduces itself and asks for all members. The question is repeated, also
-   * to other nodes, until it was answered.
+   * Sends a new node's first request, in which it introduces itself and requests all members. The request is repeated,
+   * also to other nodes, until it gets a response.
    */
   pullFirst(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
     if (!this.hasCaughtUp) {
@@ -86,8 +98,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts a short time in which this new node asks other members repeatedly, because many nodes may be starting
-   * together.
+   * Starts a short period in which this new node repeatedly pulls from other members, because many nodes may be
+   * starting together.
    */
   beginEagerly(now: MonotonicMs): void {
     if (!this.#parts.options.digestSync) return;
@@ -106,13 +118,13 @@ export class AntiEntropy {
     const slot = this.#picked[0];
     const other = slot === undefined ? undefined : { address: table.lifeOf(slot).address, slot };
     this.#firstTries += 1;
-    // A node that answered the join may be overloaded or not up yet. By now other members may be known that can
-    // answer.
+    // A node that responded to the join may be overloaded or not up yet, so alternate with other members that are known
+    // by now.
     const peer = isFirst && (other === undefined || this.#firstTries % 2 === 1) ? this.#nextWelcomer() : other;
     if (peer !== undefined) this.#ask(now, { peer, introduces: isFirst }, out);
   }
 
-  /** Compares a member's digest with ours. */
+  /** Compares a member's digest with the local one, and pulls if they differ and a request is due. */
   compare(now: MonotonicMs, peer: SyncPeer, digest: Digest, out: SwimEffects): void {
     const { options, table } = this.#parts;
     if (!options.digestSync) return;
@@ -148,23 +160,23 @@ export class AntiEntropy {
     const bits = Math.max(0, Math.min(fits, Math.ceil(Math.log2(Math.max(1, table.liveCount / 4)))));
     const leaves: number[] = [];
     for (let index = 0; index < 1 << bits; index += 1) leaves.push(table.leafHash(index, bits));
-    // All in one datagram. Only members get answers, so a new node introduces itself before it asks. Later, the
-    // leaves come first because they must fit. A node that has lost this one then refuses this question and answers
-    // the next.
+    // Everything goes in one datagram. Only members get responses, so a new node puts its introduction first. Later the
+    // leaves come first, because they must fit; a peer that has forgotten this node then rejects this request and
+    // responds to the next.
     const own = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
     this.#outbox.question({ ...peer, share: 1 }, introduces ? [own, sync] : [sync, own], out);
   }
 
   /**
-   * Sends the members of the leaves that differ. Unknown senders get nothing, except that a node with an old epoch
-   * learns of the later one.
+   * Responds with the members of the leaves that differ. Unknown senders get nothing, except that a node with an old
+   * epoch learns of the later one.
    */
   answer(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
     const { counts, options, table } = this.#parts;
     const freePackets = Math.floor(this.#rate.available(now));
     if (peer.slot < 0) this.#tellLaterLife(peer, out);
-    // One datagram is the end of the answer, so the answer never exceeds what the question's length allows.
+    // Reserve one datagram for `sync-end`, so that the response never exceeds what the length of the request allows.
     const paidPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
     if (peer.slot < 0 || freePackets < 1 || paidPackets < 1) {
       counts[peer.slot >= 0 && paidPackets < 1 ? 'drop-amplifying' : 'sync-refused'] += 1;
@@ -185,10 +197,10 @@ export class AntiEntropy {
     );
   }
 
-  /** Takes the end of an answer, or a hint that the tables differ. */
+  /** Handles a `sync-end`: the end of a response, or a hint that the tables differ. */
   ended(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
     const { table } = this.#parts;
-    // A member that was asked by its host name answers from an IP address.
+    // A member that was addressed by its host name responds from an IP address.
     const isAnswer = this.#asked?.address === peer.address || (peer.slot >= 0 && this.#asked?.slot === peer.slot);
     if (isAnswer) this.#asked = undefined;
     if (isAnswer && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
@@ -204,7 +216,7 @@ export class AntiEntropy {
     }
     this.#isAnswered = true;
     if (end.truncated) {
-      // There is more. Asking again before the first part has arrived would bring the same part again.
+      // There is more, but a request before the first part has arrived would fetch the same part again.
       if (table.hash !== this.#hashBefore) this.pull(now, peer, out);
       else this.#eagerAt = Math.min(this.#eagerAt, after(now, this.#waitMs / 4));
       return;
@@ -213,15 +225,15 @@ export class AntiEntropy {
     this.#outbox.toAddress(peer.address, peer.slot, [{ kind: 'sync-end', count, hash, truncated: false }], out);
   }
 
-  /** Another node has the same table, so requests that brought nothing no longer count. */
+  /** Resets the backoff, because another node has the same table. */
   #tablesAgree(now: MonotonicMs): void {
     this.#waitMs = this.#parts.options.syncPeriodMs;
     if (this.#nextPullAt - now > this.#waitMs) this.#nextPullAt = after(now, this.#waitMs);
   }
 
   /**
-   * A node that knows far fewer members does not wait long, even after requests that brought nothing: the others may
-   * have known as little.
+   * Earliest time for a request to a node with this digest. A node that knows far fewer members caps its backoff,
+   * because the nodes it tried before may have known just as few.
    */
   #mayPullAt(digest: Digest): number {
     const { table, options } = this.#parts;
@@ -230,7 +242,7 @@ export class AntiEntropy {
     return isBehind ? Math.min(this.#nextPullAt, this.#askedAt + waitBehindMsMax) : this.#nextPullAt;
   }
 
-  /** The nodes that answered the join, one after the other. */
+  /** The next of the nodes that responded to the join, round-robin. */
   #nextWelcomer(): SyncPeer | undefined {
     for (const [address, peer] of this.#welcomers) {
       this.#welcomers.delete(address);
@@ -245,8 +257,8 @@ export class AntiEntropy {
   }
 
   /**
-   * A process whose clock was set back has a lower epoch than its own tombstone. Only the process itself can choose a
-   * higher one.
+   * Sends the sender a later epoch of its name, if one is known. A process whose clock was set back has a lower epoch
+   * than its own tombstone, and only it can choose a higher one.
    */
   #tellLaterLife(peer: SyncPeer & { readonly head: PacketHead }, out: SwimEffects): void {
     const { table } = this.#parts;
@@ -264,7 +276,10 @@ export class AntiEntropy {
     return digest.hash === this.#parts.table.hash && digest.count === this.#parts.table.liveCount;
   }
 
-  /** Starts at a random position, so that several truncated answers contain different members. */
+  /**
+   * The slots of the live members in the leaves that differ. Starts at a random position, so that several truncated
+   * responses contain different members.
+   */
   #slotsThatDiffer(sync: SyncMessage): number[] {
     const { table, random } = this.#parts;
     const differs: boolean[] = [];
@@ -282,8 +297,8 @@ export class AntiEntropy {
   }
 
   /**
-   * A record contains only what its subject stated. If a suspicion has a higher incarnation, it follows as a separate
-   * part.
+   * Yields the records of a response. A record contains only what its member stated itself, so a suspicion with a
+   * higher incarnation follows as a separate part.
    */
   *#records(slots: readonly number[]): Iterable<RecordMessage | SuspectMessage> {
     const { table } = this.#parts;
@@ -304,15 +319,18 @@ export class AntiEntropy {
   }
 }
 
-/** One join attempt asks at most this many nodes. */
+/** Maximum entries of `#welcomers`. One join attempt contacts at most this many nodes. */
 const welcomersMax = 64;
-/** How long a new node keeps asking. After that, the digests in acknowledgements show when a request is needed. */
+/** How long a new node keeps pulling. After that, the digests in acknowledgements show when a request is needed. */
 const eagerMs = 3000;
 /** Gossip rounds without a change after which all updates are assumed to have arrived. */
 const settledRounds = 4;
 /** A difference of this many members is left to gossip. */
 const smallDifference = 3;
-/** Two tables that never become equal are a defect. Asking more often does not help. */
+/**
+ * Maximum interval between requests. Two tables that never converge indicate a bug, and more frequent requests would
+ * not help.
+ */
 const waitMsMax = 10_000;
-/** About one request per acknowledgement of this node's own probes. */
+/** Maximum interval between requests while this node is far behind: about one per acknowledgement of its own probes. */
 const waitBehindMsMax = 1000;

@@ -1,7 +1,7 @@
 import { hashText } from '../../../base/hash.js';
 import { must } from '../../../base/assert.js';
 
-/** What a member says about itself in one life. Only the member changes it. */
+/** One generation of a member: its description of itself during one epoch. Only the member changes it. */
 export interface MemberLife {
   readonly name: string;
   readonly epoch: number;
@@ -16,17 +16,19 @@ export interface MemberLife {
 }
 
 /**
- * Gives numbers to names and lives. A member table stores these numbers in typed arrays, 13 bytes per member, and
- * looks up the rest here. Nodes that are simulated in one process share one catalogue; that is how 10,000 of them fit
- * into memory.
+ * Interns member names and generations (`MemberLife`) as numbers. A member table stores these numbers in typed arrays,
+ * 13 bytes per member, and looks up the rest here. Nodes that are simulated in one process share one catalogue, which
+ * is how 10,000 of them fit into memory.
  *
- * A slot is the number of a name; a life number belongs to one `MemberLife`. Both are reference-counted and reused.
+ * A slot is the number of a name, and a generation number identifies one `MemberLife`. Both are reference-counted and
+ * reused.
  */
 export class MemberCatalogue {
   readonly #slots = new Map<string, number>();
   readonly #names: string[] = [];
   readonly #hashes: number[] = [];
   readonly #slotUses: number[] = [];
+  /** The most recently created generation number of each slot, or 0. */
   readonly #latest: number[] = [];
   readonly #freeSlots: number[] = [];
   readonly #lives: (MemberLife | undefined)[] = [undefined];
@@ -52,7 +54,7 @@ export class MemberCatalogue {
     return this.#hashes[slot] ?? 0;
   }
 
-  /** Adds a user to the slot of a name, and creates the slot if needed. */
+  /** Adds a reference to the slot of a name, creating the slot if needed. */
   retainSlot(name: string): number {
     const known = this.#slots.get(name);
     if (known !== undefined) {
@@ -81,7 +83,10 @@ export class MemberCatalogue {
     return must(this.#lives[life], 'a life that is in use');
   }
 
-  /** Adds a user to a life and returns its number. Equal descriptions share the number of the slot's latest life. */
+  /**
+   * Adds a reference to a generation and returns its number. A description equal to the slot's latest one shares its
+   * number.
+   */
   retainLife(slot: number, life: MemberLife): number {
     const latest = this.#latest[slot] ?? 0;
     const known = this.#lives[latest];
@@ -96,7 +101,7 @@ export class MemberCatalogue {
     return number;
   }
 
-  /** Adds a user to a slot and a life that another table holds. For tables that start as a copy. */
+  /** Adds a reference to a slot and a generation that another table already holds. Used when a table is cloned. */
   retainBoth(slot: number, life: number): void {
     this.#slotUses[slot] = (this.#slotUses[slot] ?? 0) + 1;
     this.#lifeUses[life] = (this.#lifeUses[life] ?? 0) + 1;

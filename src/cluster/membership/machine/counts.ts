@@ -1,10 +1,11 @@
-/** What the state machine counts. Each drop is counted. */
+/** The name of a counter of the state machine. Every dropped message is counted. */
 export type SwimCount = keyof typeof atZero;
 
-/** One number for each kind. It only grows. */
+/** The value of each counter. Values only grow. */
 export type SwimCounts = Record<SwimCount, number>;
 
-// The names are values of a metric label, so they stay. `stranger` is a sender that is not a member, `claim` a report of a new life.
+// The names are values of a metric label, so they must not change. `stranger` is a sender that is not a member, `life`
+// a generation of a member, and `claim` a report of a new generation.
 const atZero = {
   'datagrams-received': 0,
   'datagrams-sent': 0,

@@ -9,18 +9,17 @@ import type { KeyRing } from './gossip-keys.js';
 import { ReplayWindow } from './replay-window.js';
 
 /**
- * Encrypts datagrams, authenticates them and refuses repeated ones:
+ * Encrypts and authenticates datagrams, and rejects replayed ones:
  *
  *     mark 0x80: u8 | label hash: u32 | key hint: u8 | session: 7 bytes | number: u32 | sealed datagram
  *
  * Header and label are associated data of the cipher. A session is a random number that its sender chose; its key is
- * HMAC-SHA-256 of a cluster key over label and session. Each session may therefore encrypt 2^32 datagrams under
- * random nonces (NIST SP 800-38D, section 8.3), instead of all nodes together. The sender starts a new session when
- * they are used up or when the first cluster key changes. Numbers grow by one; a window over them refuses datagrams
- * that came before.
+ * HMAC-SHA-256 of a cluster key over label and session. Each session may therefore encrypt 2^32 datagrams under random
+ * nonces (NIST SP 800-38D, section 8.3), instead of all nodes together. The sender starts a new session when they are
+ * used up or when the key ring changes. Numbers grow by one, and a sliding window over them rejects replays.
  *
- * A forged datagram costs at most one decryption per key with that hint: label and window are checked first. New
- * sessions are tried at a limited rate, so a flood of them cannot keep out known senders.
+ * A forged datagram costs at most one decryption per key with that hint, because label and window are checked first.
+ * New sessions are tried at a limited rate, so a flood of them cannot lock out known senders.
  */
 export class DatagramSeal {
   /** Bytes that `seal` adds. */
@@ -34,7 +33,9 @@ export class DatagramSeal {
   readonly #known = new ByteWriter(64);
   #ringVersion = -1;
   #hints: readonly number[] = [];
+  /** The session with which this node currently encrypts. */
   #own: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
+  /** Datagrams encrypted in the current session, which is also the number of the next one. */
   #sealed = 0;
   readonly #tries = new RateLimit(triesPerSecond);
 
@@ -47,7 +48,7 @@ export class DatagramSeal {
     this.overheadBytes = headBytes + deps.cipher.overheadBytes;
   }
 
-  /** The cluster keys, to change them. */
+  /** The cluster keys, for rotating them. */
   get ring(): KeyRing {
     return this.#deps.ring;
   }
@@ -108,7 +109,10 @@ export class DatagramSeal {
     return plain;
   }
 
-  /** Forgets sessions whose key was removed, and starts a new own session if the first key changed. */
+  /**
+   * After a change of the key ring, forgets the sessions whose key was removed, and makes the next `seal` start a new
+   * session.
+   */
   #followRing(): void {
     const { ring } = this.#deps;
     if (ring.version === this.#ringVersion) return;
@@ -136,7 +140,7 @@ export class DatagramSeal {
     return this.#deps.secrets.hmac(key, writer.view());
   }
 
-  /** One byte that mostly tells the cluster keys apart and reveals nothing about them. */
+  /** One byte that distinguishes the cluster keys in most cases and reveals nothing about them. */
   #hintOf(key: Uint8Array): number {
     return this.#deps.secrets.hmac(key, textToBytes('scalebus gossip hint'))[0] ?? 0;
   }
@@ -149,17 +153,15 @@ export class DatagramSeal {
   }
 }
 
-/** What `DatagramSeal` works with. */
 export interface DatagramSealDeps {
   readonly cipher: Cipher;
   readonly secrets: Secrets;
   readonly ring: KeyRing;
 }
 
-/** Options of `DatagramSeal`. */
 export interface DatagramSealOptions {
   readonly label: string;
-  /** Sessions of other nodes that are remembered. The oldest is forgotten first and then treated as new. */
+  /** Maximum remembered sessions of other nodes. The oldest is forgotten first and then treated as new. */
   readonly sessionsMax: number;
   /** Datagrams that one session encrypts before the next begins. At most 2^32. */
   readonly sealsMax: number;
@@ -185,10 +187,10 @@ interface SealedHead {
 
 const sessionBytes = 7;
 const headBytes = 1 + 4 + 1 + sessionBytes + 4;
-/** New sessions that are tried per second: far more than any mass start needs, at 1 % of a processor core. */
+/** New sessions that are tried per second: far more than any mass start needs, at 1 % of a CPU core. */
 const triesPerSecond = 1000;
 
-/** 53 bits, so that a JavaScript number holds them. */
+/** Reads a session id, truncated to 53 bits so that it fits a JavaScript number. */
 function readSession(reader: ByteReader): number {
   return (reader.u24() & 0x1f_ffff) * 0x1_0000_0000 + reader.u32();
 }

@@ -1,17 +1,18 @@
 /** One update that waits to be sent. */
 interface Update {
-  /** What it is about. A newer update with the same subject replaces it. */
+  /** Identifies what the update is about. A newer update with the same subject replaces it. */
   readonly subject: number;
   readonly bytes: Uint8Array;
   /** Transmissions, including those that `add` counted in advance. */
   counted: number;
   /** Actual transmissions. */
   sent: number;
+  /** False once the update was replaced or removed. It is then deleted lazily from its list. */
   isCurrent: boolean;
   isFresh: boolean;
 }
 
-/** How long an update is fresh: for a share of its transmissions, but at least `least` of them. */
+/** How long an update is fresh: for a share of its transmissions, but for no fewer than `least`. */
 export interface Freshness {
   readonly share: number;
   readonly least: number;
@@ -25,12 +26,12 @@ export interface UpdateTarget {
 }
 
 /**
- * The queue of updates that spread through the cluster. Each one is sent `factor * ceil(log10(n + 1))` times: first
- * the pieces that were sent least, and among those the newest. One list holds the pieces with the same number of
- * transmissions, so packing only costs what it packs.
+ * The queue of updates that gossip spreads through the cluster. Each is sent `factor * ceil(log10(n + 1))` times: first
+ * those that were sent least often, and among those the newest. There is one list per transmission count, so packing
+ * takes time only for the updates that it packs.
  *
- * A fresh update is worth a datagram of its own. Later transmissions reach almost only members that know already; they
- * make up for lost packets and can wait for other traffic.
+ * A fresh update justifies a datagram of its own. Later transmissions mostly reach members that already know; they
+ * compensate for lost packets and can be piggybacked on other traffic.
  */
 export class Dissemination {
   readonly #factor: number;
@@ -47,30 +48,30 @@ export class Dissemination {
     this.#freshness = freshness;
   }
 
-  /** Pieces that are still to be sent. */
+  /** Number of updates that are still to be sent. */
   get size(): number {
     return this.#bySubject.size;
   }
 
-  /** True if any piece is fresh. */
+  /** True if any update is fresh. */
   get hasFresh(): boolean {
     return this.#fresh > 0;
   }
 
-  /** Pieces that were dropped because the queue was full. */
+  /** Number of updates that were dropped because the queue was full. */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Transmissions of a piece in a cluster of this size. */
+  /** How often an update is transmitted in a cluster of this size. */
   transmissions(members: number): number {
     return this.#factor * Math.ceil(Math.log10(members + 1));
   }
 
   /**
-   * Queues an update and drops an older one about the same subject. `alreadySent` is for an update that adds little: it counts as
-   * sent that many times, or as often as the update that it replaces if that is less. It is fresh only while the
-   * replaced update would still be.
+   * Queues an update, replacing an older one about the same subject. `alreadySent` is for an update that adds little:
+   * it counts as sent that many times, or as often as the replaced update if that is less. It is then fresh only while
+   * the replaced update would still be.
    */
   add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
     const old = this.#bySubject.get(subject);
@@ -97,12 +98,12 @@ export class Dissemination {
     this.#bySubject.delete(subject);
   }
 
-  /** Packs as many pieces as fit, and counts a transmission for each. */
+  /** Packs as many updates as fit, and counts a transmission for each. Returns how many were packed. */
   pack(target: UpdateTarget, members: number): number {
     if (this.#bySubject.size === 0) return 0;
     const limit = this.transmissions(members);
     let packed = 0;
-    // Collect first and count afterwards, so that no piece is packed twice.
+    // Collect first and count afterwards, so that no update is packed twice.
     const packedUpdates: Update[] = [];
     for (let count = 0; count < this.#queues.length && target.space > smallestUpdate; count += 1) {
       packed += this.#packQueue(count, target, packedUpdates);
@@ -170,5 +171,5 @@ export class Dissemination {
 
 /** No update fits into less space than this. */
 const smallestUpdate = 16;
-/** Pieces that may be too long before the next list is tried. */
+/** Number of updates that do not fit after which packing moves on to the next list. */
 const misfitsMax = 4;

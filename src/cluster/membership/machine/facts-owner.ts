@@ -3,13 +3,13 @@ import type { MemberLife } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { RecordMessage } from './messages.js';
 
-/** What `Facts` reports to the other parts, and asks them. */
+/** Callbacks through which `Facts` notifies and queries the other parts of the state machine. */
 export interface FactsOwner {
-  /** Another node reports a later life of this node's own name. */
+  /** Another node reports a later generation of this node's own name. */
   laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void;
-  /** Returns true if a later life of the member at `slot` must first answer at its address. */
+  /** True if a later generation of the member at `slot` must first be confirmed by a response from its address. */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean;
-  /** True while this node answers accusations: from when it is up until it leaves. */
+  /** True while this node refutes accusations: from when it is up until it leaves. */
   answersAccusations(): boolean;
   /** Metadata of a member, if it has been fetched. */
   findMetadata(slot: number): Uint8Array | undefined;

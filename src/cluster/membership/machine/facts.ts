@@ -11,12 +11,19 @@ import type { SwimParts } from './swim-parts.js';
 import { isConfirmed, isExtended } from './verdict.js';
 
 /**
- * What this node believes about each member. Beliefs are ordered by (epoch, incarnation, alive < suspect < failed <
- * left) and only move up, so updates may arrive in any order and more than once (SWIM, section 4.2).
+ * Applies the SWIM state transitions to the member table. It takes the `alive`, `suspect`, `failed` and `left` updates
+ * of other nodes and the results of this node's probes, starts and ends suspicions, queues the resulting gossip, and
+ * emits member events. An accusation against this node is refuted with a higher incarnation.
  *
- * Differences from the paper: a higher incarnation brings a failed member back; the incarnation of a tombstone grows
- * too, so that an old `alive` never wins; another node's word that a member failed or left is not enough by itself,
- * see `confirmDeath`.
+ * The state of a member is ordered by (epoch, incarnation, alive < suspect < failed < left) and only moves up, so
+ * updates may arrive in any order and more than once (SWIM, section 4.2). A failed or departed member stays as a
+ * tombstone for `tombstoneMs`. A higher epoch is a new generation of the member: a live old one is reported as
+ * `failed`, and the new one as `joined`.
+ *
+ * Differences from the paper:
+ * - A higher incarnation revives a failed member.
+ * - The incarnation of a tombstone grows too, so that an old `alive` never wins.
+ * - Another node's report that a member failed or left is not enough by itself; see `confirmDeath`.
  */
 export class Facts {
   readonly #parts: SwimParts;
@@ -42,8 +49,8 @@ export class Facts {
   }
 
   /**
-   * Takes what a member says about itself, directly or passed on. Updates are passed on further; answers to a table
-   * request are not.
+   * Applies a member's statement about itself, received directly or relayed. A new member is gossiped on only if it
+   * came as an `alive` update, not in a sync response.
    */
   learn(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
     const { life, incarnation } = record;
@@ -67,7 +74,7 @@ export class Facts {
     }
     const knownIncarnation = table.incarnationOf(slot);
     if (incarnation <= knownIncarnation) {
-      // Another node still counts on a member that failed here: probe it before contradicting.
+      // Another node still considers a member alive that has failed here, so probe it before contradicting.
       if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.wantProbe(slot);
       if (table.findStatus(slot) === 'left') this.#spread(slot);
       return;
@@ -75,13 +82,13 @@ export class Facts {
     this.#renewBelief(now, slot, record, out);
   }
 
-  /** Takes a report that a member did not answer another node. */
+  /** Applies another node's report that a member did not respond. */
   suspect(now: MonotonicMs, message: SuspectMessage, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'suspect', message, out);
     if (slot >= 0) this.#accuse(now, slot, message, out);
   }
 
-  /** Notes that this node's own probe of a member failed, or that the member's machine refused a connection. */
+  /** Records that this node's own probe of a member failed, or that the member's host refused a connection. */
   accuse(now: MonotonicMs, slot: number, refused: boolean, out: SwimEffects): void {
     const { table, self } = this.#parts;
     const { name, epoch } = table.lifeOf(slot);
@@ -94,12 +101,15 @@ export class Facts {
       this.#parts.suspectNotices.schedule(suspicion);
       this.#parts.suspicions.countRemover(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
-      // Nodes that still count on the member then start their own suspicion.
+      // Gossip the accusation anyway, so that nodes that still consider the member alive start their own suspicion.
       this.#parts.gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
     }
   }
 
-  /** Notes that the link to a live member is silent while others answer. A lack of datagrams then extends nothing. */
+  /**
+   * Records that the link to a live member is silent while other links respond. This node's network evidently works, so
+   * missing datagrams no longer extend the suspicion.
+   */
   accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { table, self, suspicions, gossip } = this.#parts;
     this.accuse(now, slot, false, out);
@@ -107,13 +117,17 @@ export class Facts {
     if (suspicion === undefined) return;
     suspicion.extendableMs = 0;
     if (suspicion.accusers.length > suspicion.times.confirmations) return;
-    // One update waits for each member, so accusations of the same moment can push each other out.
+    // Queue this node's accusation again: only one update is queued per member, so simultaneous accusations can
+    // displace each other.
     const { name, epoch } = table.lifeOf(slot);
     const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
     gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused: false }));
   }
 
-  /** Takes a report that another node removed a member after its suspicion. */
+  /**
+   * Applies a report that another node has declared a member failed. With `confirmDeath`, it only shortens the local
+   * suspicion until it is confirmed.
+   */
   failed(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);
     if (slot < 0) return;
@@ -136,11 +150,12 @@ export class Facts {
     suspicions.shorten(suspicion);
   }
 
-  /** Takes a report that a member left. `relayer` is the node that sent it. */
+  /** Applies a report that a member left. `relayer` is the node that sent it. */
   left(now: MonotonicMs, report: Subject, relayer: string, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'left', report, out);
     if (slot < 0) return;
-    // Only the member itself, or two nodes that agree, can say that it left. One faulty node must not be able to.
+    // Only the member itself, or two nodes that agree, can declare that it left. A single misbehaving node must not be
+    // able to.
     const first = this.#reportedLeaves.get(slot);
     const believed =
       relayer === report.name ||
@@ -151,7 +166,7 @@ export class Facts {
     else if (this.#reportedLeaves.size < reportedLeavesMax) this.#reportedLeaves.set(slot, relayer);
   }
 
-  /** Removes members whose suspicion is over. */
+  /** Declares members failed whose suspicion has expired. */
   tick(now: MonotonicMs, out: SwimEffects): void {
     const { suspicions, table, self, counts } = this.#parts;
     for (const suspicion of suspicions.takeDue(now)) {
@@ -183,7 +198,7 @@ export class Facts {
     return swept;
   }
 
-  /** Objects to an accusation, or announces a change, with a higher incarnation than any node may know. */
+  /** Refutes an accusation, or announces a change, with a higher incarnation than any node may know. */
   refute(incarnation: number): void {
     const { self } = this.#parts;
     self.raiseIncarnation(incarnation);
@@ -226,7 +241,8 @@ export class Facts {
     if (life.epoch > self.life.epoch) {
       this.#owner.laterOwnLife(now, life, out);
     } else if (life.epoch === self.life.epoch && this.#owner.answersAccusations()) {
-      // Our own words come back here. Anything else under our epoch is not ours, and we have to go above it.
+      // This node's own announcements come back here. Anything else under its epoch did not come from it, and must be
+      // overridden.
       const isOurs =
         incarnation < self.incarnation || (incarnation === self.incarnation && isSameLife(life, self.life));
       if (!isOurs) this.refute(Math.min(incarnation, incarnationMax - 1));
@@ -285,8 +301,8 @@ export class Facts {
   }
 
   /**
-   * The slot of the live member that the accusation is about. -1 if there is nothing to do, or if it was about this
-   * node.
+   * The slot of the live member that an accusation is about, or -1 if there is nothing to do. An accusation against
+   * this node is refuted, and also returns -1.
    */
   #findSubject(now: MonotonicMs, kind: AccusationKind, report: Subject, out: SwimEffects): number {
     const { table, self, health, counts } = this.#parts;
@@ -295,8 +311,8 @@ export class Facts {
       if (accused && this.#owner.answersAccusations()) {
         counts['refuted-self'] += 1;
         health.change(1);
-        // An incarnation that this node never had comes from a lie or a faulty clock. Ours must be higher in both
-        // cases.
+        // An incarnation that this node never had comes from a forged message or a wrong clock. The refutation must
+        // exceed it in both cases.
         this.refute(Math.min(report.incarnation, incarnationMax - 1));
       }
       return -1;
@@ -310,8 +326,8 @@ export class Facts {
   }
 
   /**
-   * Applies an accusation to a tombstone. Returns true if the member is live again: another node suspects an
-   * incarnation that was never seen here.
+   * Applies an accusation to a tombstone. Returns true if the member is live again, because another node suspects a
+   * newer incarnation than any seen here.
    */
   #reviveIfNewer(
     now: MonotonicMs,
@@ -329,7 +345,7 @@ export class Facts {
       this.emit('joined', slot, out);
       return true;
     }
-    // Of two tombstones the later one counts. At the same incarnation, `left` wins.
+    // Of two tombstones the later one wins. At the same incarnation, `left` wins.
     const wasLeft = table.findStatus(slot) === 'left';
     if (isNewer || (kind === 'left' && !wasLeft)) table.mark(slot, kind, incarnation, now);
     if (kind === 'left' && !wasLeft) this.#owner.went(now, slot, 'left');
@@ -364,7 +380,7 @@ export class Facts {
   }
 
   /**
-   * Probes the member at the next turn. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
+   * Queues an early probe of a suspect. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
    */
   #dogpile(suspicion: Suspicion): void {
     const { options, table, random, workQueue, suspectNotices } = this.#parts;
@@ -376,8 +392,8 @@ export class Facts {
   }
 
   /**
-   * How many transmissions a confirmation counts as having had. All members know of the suspicion already; another
-   * accuser only shortens it.
+   * Transmissions to count in advance for a confirmation, so that it is gossiped less. All members already know of the
+   * suspicion, and another accuser only shortens it.
    */
   #countedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;
@@ -400,7 +416,10 @@ export class Facts {
     this.emit(update.kind, slot, out);
   }
 
-  /** In a small cluster the members that could confirm may be suspect themselves. Then a suspicion does not wait for them. */
+  /**
+   * Limits the required confirmations to the number of members that could give one. In a small cluster, those may be
+   * suspect themselves.
+   */
   #reviewConfirmers(): void {
     const { table, suspicions, options } = this.#parts;
     const others = table.liveCount - table.suspectCount - 1;
@@ -423,5 +442,5 @@ export class Facts {
 type AccusationKind = 'suspect' | 'failed' | 'left';
 type Subject = Omit<Accusation, 'from'>;
 
-/** Reports of `left` that wait for a second source. Beyond this number, the member is found by a probe instead. */
+/** Maximum reports of `left` that wait for a second source. Beyond it, a probe detects the departure instead. */
 const reportedLeavesMax = 1024;
