@@ -4,7 +4,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import type { HeldItems } from '../access/held-items.js';
 import type { retriedByCaller } from './machine/retry-policy.js';
 
-/** How one method of a contract works: one answer, many items, items in both directions, or no answer. */
+/** How one method of a contract works: one response, many items, items in both directions, or no response. */
 export type MethodKind = 'call' | 'stream' | 'channel' | 'one-way';
 
 /** One method of a service, without its types. */
@@ -33,7 +33,10 @@ export interface ServiceInstance {
   readonly epoch: number;
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** @internal It was registered with `keepAnswersMs`, so the HTTP header `Idempotency-Key` counts for its service. */
+  /**
+   * @internal Set if the instance was registered with `keepAnswersMs`, so that the HTTP header `Idempotency-Key`
+   * applies to its service.
+   */
   readonly keepsAnswers?: true;
 }
 
@@ -45,9 +48,9 @@ export interface InstanceEvent {
 
 /** Calls by name, without types: for the command line, bridges and tests. */
 export interface RpcApi {
-  /** Calls a method of any node that serves it; this node comes first. `options.node` names one node. */
+  /** Calls a method on any node that serves it, preferring this node. `options.node` selects one node. */
   invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown>;
-  /** Calls a method with many items. It sends no faster than the items are read. */
+  /** Calls a stream method. The server sends no faster than the items are read. */
   invokeStream(service: string, method: string, input: unknown, options?: InvokeOptions): AsyncIterable<unknown>;
   instances(service?: string): readonly ServiceInstance[];
   listen(listener: (event: InstanceEvent) => void): Unlisten;
@@ -62,14 +65,14 @@ export interface InvokeOptions {
    * A call inside a handler never gets more time than that handler has left. @defaultValue the node's `rpc.timeout` (10 s); none for a stream
    */
   readonly timeoutMs?: number;
-  /** Texts for the handler. */
+  /** String headers for the handler. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** A repetition with this key gets the first answer. Only for the kind `call`. */
+  /** A repeated call with this key gets the response of the first. Only for the kind `call`. */
   readonly idempotencyKey?: string;
   /** Cancels the call. */
   readonly cancel?: CancelToken;
   /** @internal */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
-  /** @internal Counts the items of a stream for the login that reads them. */
+  /** @internal Accounts the buffered items of a stream to the login that reads them. */
   readonly holdItems?: (() => HeldItems | undefined) | undefined;
 }

@@ -1,14 +1,15 @@
 /**
- * The metadata of a call between nodes. It has about ten bytes when the receiver knows the route:
+ * Wire format of the metadata of a call between nodes. It takes about ten bytes once the receiver knows the route:
  *
  *     u8 version, u8 flags, varint route
- *     [define]    text service, text instance id, text method       the receiver remembers them as `route`, unless that is 0
- *     varint remainingMs                                            0: no deadline
+ *     [define]    text service, text instance id, text method    remembered as `route`, unless that is 0
+ *     varint remainingMs                                         0: no deadline
  *     [depth]     varint depth
  *     [headers]   varint count, (text, text) each
  *
- * Each request defines its route until one of them was answered. Before that the receiver might not know the number, because a long
- * request may arrive after a short one that was sent later. Trace context and baggage are headers.
+ * Every request defines its route until one of them has received a response. Before that the receiver might not know
+ * the number, because a long request may arrive after a short one that was sent later. Trace context and baggage are
+ * headers.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../base/limits.js';
@@ -21,9 +22,9 @@ export interface Route {
   readonly method: string;
 }
 
-/** What is sent with a call, beside its input. */
+/** The metadata that is sent with the input of a call. */
 export interface CallHead {
-  /** 0 without a deadline. */
+  /** Time left until the deadline. 0 if there is none. */
   readonly remainingMs: number;
   readonly depth: number;
   readonly headers: Readonly<Record<string, string>> | undefined;
@@ -31,23 +32,33 @@ export interface CallHead {
   readonly caller?: string;
 }
 
-/** Most routes that one direction of a link remembers. Calls on further routes name their route each time. */
+/**
+ * Maximum number of routes that one direction of a link remembers. Calls on further routes define their route each
+ * time.
+ */
 export const routesMax = 4096;
 
 /**
- * Trace context and baggage have space beside the program's own headers, because W3C Baggage requires that up to 8,192 bytes are passed on.
+ * Extra header space for trace context and baggage, beyond the program's own headers. W3C Baggage requires that up to
+ * 8,192 bytes are propagated.
  */
 const traceBytesMax = 9216;
 const traceHeadersMax = 8;
 
-/** Peers without this capability count the trace among the headers, and refuse the call when they are too long together. */
+/**
+ * Peers without this capability count trace headers against the ordinary header limits, and reject the call if the
+ * total is too long.
+ */
 export const traceCapability = 'call-trace-1';
 
 /** The request defines its route. */
 export const flagDefine = 1;
 const flagDepth = 2;
 const flagHeaders = 4;
-/** Set alone: the request is not a call but has definitions of the codec in its data; see `link-values.ts`. Builds without it answer `invalid`. */
+/**
+ * The request is not a call but carries codec definitions in its data; see `link-values.ts`. No other flag is set.
+ * Releases that do not know this flag respond with `invalid`.
+ */
 export const flagDefinitions = 8;
 
 /** Writes the metadata of a call in the wire version of its link. `define` is the route, when the request must define it. */
@@ -111,7 +122,9 @@ function readRoute(reader: ByteReader): Route {
   return { service, instanceId, method };
 }
 
-/** More or longer headers than allowed make the whole metadata malformed. */
+/**
+ * Reads the headers. Exceeding their count or size limit fails the reader, which makes the whole metadata malformed.
+ */
 function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   const count = reader.varint();
   const countMax = headersMax + traceHeadersMax;

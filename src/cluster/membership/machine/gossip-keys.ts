@@ -11,7 +11,7 @@ export class KeyRing {
   #keys: readonly Uint8Array[];
   #version = 0;
 
-  /** Takes keys of 32 bytes, the one to encrypt with first. Throws `invalid-options`. */
+  /** Takes keys of 32 bytes, with the encryption key first. Throws `invalid-options`. */
   constructor(keys: readonly Uint8Array[]) {
     if (keys.length === 0 || keys.length > keysMax) {
       throw new ClusterError('invalid-options', `${keys.length} keys; give 1 to ${keysMax}`);
@@ -19,7 +19,7 @@ export class KeyRing {
     this.#keys = keys.map(checkKey);
   }
 
-  /** All keys, the one to encrypt with first. */
+  /** All keys, with the encryption key first. */
   get keys(): readonly Uint8Array[] {
     return this.#keys;
   }
@@ -31,7 +31,7 @@ export class KeyRing {
     return first;
   }
 
-  /** Grows with each change. */
+  /** Counter that increases with each change of the keys. */
   get version(): number {
     return this.#version;
   }
@@ -71,8 +71,8 @@ export class KeyRing {
 }
 
 /**
- * A key change needs two. The others are for changes that were never completed. Each may have to be tried on a
- * datagram.
+ * Maximum number of keys. A rotation needs two; the rest is room for rotations that were never completed. The limit is
+ * low because each key may have to be tried on a datagram.
  */
 const keysMax = 8;
 const keyBytes = 32;

@@ -2,12 +2,13 @@ import type { Random } from '../../../base/random.js';
 import { permute } from './probe-order.js';
 
 /**
- * Chooses the members that get updates next, in a fixed order of this node, so that no member is chosen twice before all
- * were chosen once. With independent random choices, four rounds of four members miss one of them in 19 of 100 cases,
- * and a small cluster has too few others to make up for it. In a large cluster this order spreads updates as fast as
- * independent choices (quasirandom rumour spreading, Doerr, Friedrich and Sauerwald, 2008).
+ * Chooses the targets of the next gossip round. Each node walks the members in its own fixed order, so that no member
+ * is chosen twice before all were chosen once. With independent random choices, four rounds of four targets miss a
+ * member in 19 of 100 cases, and a small cluster has too few other senders to make up for it. In a large cluster this
+ * order spreads updates as fast as independent choices (quasirandom rumour spreading, Doerr, Friedrich and Sauerwald,
+ * 2008).
  *
- * The order is a keyed permutation of the slots, so it needs no memory per member.
+ * The order is a keyed permutation of the slots of the member table, so it needs no memory per member.
  */
 export class GossipOrder {
   readonly #random: Random;
@@ -20,8 +21,7 @@ export class GossipOrder {
   }
 
   /**
-   * Writes the next `count` slots below `capacity` that `isWanted` into `into`, each at most once. Returns their
-   * number.
+   * Fills `into` with the next `count` distinct slots below `capacity` that pass `isWanted`. Returns how many it found.
    */
   pick(
     { capacity, count }: { readonly capacity: number; readonly count: number },

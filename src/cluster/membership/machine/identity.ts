@@ -3,7 +3,7 @@ import { emptyBytes } from '../../../base/bytes.js';
 import type { Random } from '../../../base/random.js';
 import type { MemberLife } from './catalogue.js';
 
-/** What a node says about itself at its start. */
+/** The identity and metadata with which a node starts. */
 export interface SwimIdentity {
   readonly name: string;
   readonly epoch: number;
@@ -15,8 +15,8 @@ export interface SwimIdentity {
 }
 
 /**
- * Draws the epoch of a new life: the start time, or the last known epoch plus one if that is larger. Ten random low
- * bits make two lives that start in the same millisecond differ.
+ * Draws the epoch of a new generation. The high bits are the start time in milliseconds, or those of `lastEpoch` plus
+ * one if that is larger. Ten random low bits distinguish two generations that start in the same millisecond.
  */
 export function drawEpoch(wallMs: number, lastEpoch: number, random: Random): number {
   const base = Math.max(Math.floor(wallMs), Math.floor(lastEpoch / lowBits) + 1);
@@ -30,7 +30,10 @@ export function hasEpochAbove(epoch: number): boolean {
 
 const lowBits = 1024;
 
-/** This node's own life and incarnation. Nothing else changes them. */
+/**
+ * This node's own generation (one run under its name, identified by the epoch) and incarnation. Only this class changes
+ * them.
+ */
 export class SelfState {
   #life: MemberLife;
   #incarnation = 0;
@@ -54,12 +57,12 @@ export class SelfState {
     return this.#incarnation;
   }
 
-  /** What other nodes get. */
+  /** The metadata that is sent to other nodes. */
   get metadata(): Uint8Array {
     return this.#metadata;
   }
 
-  /** A copy for the program, which may change it. */
+  /** A separate copy of the metadata for the application, which may mutate it. */
   get shownMetadata(): Uint8Array {
     return this.#shownMetadata;
   }
@@ -81,7 +84,7 @@ export class SelfState {
     };
   }
 
-  /** Starts another life with the same name. */
+  /** Starts a new generation with the same name and metadata, and resets the incarnation. */
   startNewLife(epoch: number): void {
     const hasMetadata = this.#life.metadataVersion > 0;
     this.#incarnation = hasMetadata ? 1 : 0;

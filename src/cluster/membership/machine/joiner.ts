@@ -9,7 +9,6 @@ import { NameCheck, type NameVerdict } from './name-check.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** What the joiner works with. */
 export interface JoinerDeps {
   readonly parts: SwimParts;
   readonly facts: Facts;
@@ -20,23 +19,29 @@ export interface JoinerDeps {
 }
 
 /**
- * Joins the cluster and defends this node's name.
+ * Joins the cluster, resolves conflicts over this node's name, and owns the `SwimPhase`. `SwimMachine` and `Receiver`
+ * call it.
  *
- * Before a node announces itself, it asks seeds what they know about its name. If they know a later epoch, it takes a
- * higher one. If they know a live node of that name at another address, it asks there; if that node answers, this one
- * refuses to start. A `join` alone makes nobody a member. The same question heals partitions later: a node that
- * others consider failed learns it from the answer and objects.
+ * - `joining`: The node sends `join` to seeds, and each `welcome` says what the seed knows about its name. If that is
+ *   an equal or later epoch, the node takes a higher one. If it is a live node at another address, `NameCheck` pings
+ *   it: an ack leads to `refused`. Otherwise the node goes `up`.
+ * - `up`: `join` also heals partitions, because a node that others consider failed learns it from the `welcome` and
+ *   refutes it. A report of a later generation of its own name starts a `NameCheck` too. An ack leads to `deposed`,
+ *   because the later node was started on purpose. Silence means that the report was stale or forged, and this node
+ *   takes a higher epoch.
  *
- * If a running node hears of a later life of its name, it asks at that address. If the other answers, this node stops
- * (`deposed`), because the later one was started on purpose. If it is silent, the report was old or forged, and this
- * node takes a higher epoch.
+ * Invariants: a `join` alone never adds a member, the node announces itself only when it is `up`, and its epoch only
+ * increases.
  */
 export class Joiner {
   readonly #deps: JoinerDeps;
   readonly #check: NameCheck;
+  /** Random number in each `join` of this node. A `welcome` that does not echo it is ignored. */
   readonly #nonce: number;
   #phase: SwimPhase = 'idle';
+  /** Earliest time at which a report about this node's own address may raise its epoch again. */
   #mayRenewAt: MonotonicMs;
+  /** Sender of the latest `welcome` while joining. The members are pulled from it when this node goes `up`. */
   #welcomer: SyncPeer | undefined;
 
   constructor(deps: JoinerDeps) {
@@ -54,14 +59,14 @@ export class Joiner {
     return this.#check.nextAt;
   }
 
-  /** Changes the phase. `fault` says why. */
+  /** Changes the phase and notifies the driver. `fault` is the reason for `refused` or `deposed`. */
   enter(phase: SwimPhase, fault: SwimFault | undefined, out: SwimEffects): void {
     if (phase === this.#phase) return;
     this.#phase = phase;
     out.phased(phase, fault);
   }
 
-  /** Asks these addresses what they know. */
+  /** Sends `join` to each address. The first call starts the `joining` phase. */
   contact(addresses: readonly string[], out: SwimEffects): void {
     if (this.#phase === 'idle') this.enter('joining', undefined, out);
     if (this.#phase !== 'joining' && this.#phase !== 'up') return;
@@ -73,7 +78,7 @@ export class Joiner {
     }
   }
 
-  /** Announces this node, with or without an answer from others. */
+  /** Enters `up` and announces this node, whether or not a seed has responded. */
   comeUp(now: MonotonicMs, out: SwimEffects): void {
     if (this.#phase !== 'idle' && this.#phase !== 'joining') return;
     this.enter('up', undefined, out);
@@ -83,8 +88,8 @@ export class Joiner {
   }
 
   /**
-   * Answers a node that asks what is known about its name. Nodes that are still joining answer too, so that nodes
-   * that start together find each other.
+   * Responds to a `join` with what is known about the sender's name. Nodes that are still joining respond too, so that
+   * nodes that start together find each other.
    */
   asked(from: string, join: JoinMessage, out: SwimEffects): void {
     if (this.#phase !== 'joining' && this.#phase !== 'up') return;
@@ -96,21 +101,21 @@ export class Joiner {
     this.#deps.outbox.toAddress(from, -1, [{ kind: 'welcome', nonce: join.nonce, count, hash, known }], out);
   }
 
-  /** Takes an answer to `contact`. `peer.slot` is -1 while the sender is unknown here. */
+  /** Handles the response to a `join`. `peer.slot` is -1 if the sender is not in the member table. */
   welcomed(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
     if (welcome.nonce !== this.#nonce) return;
     if (this.#phase === 'joining') this.#judgeJoin(now, peer, welcome, out);
     else if (this.#phase === 'up') this.#judgeUp(now, peer, welcome, out);
   }
 
-  /** Notes that a node that was asked cannot read this node's wire versions. */
+  /** Handles a version notice. A joining node is refused if it has no wire version in common with the sender. */
   incompatible(other: Omit<Extract<SwimFault, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#deps.parts.self.life;
     const isTrue = other.wireMin > wireMax || other.wireMax < wireMin;
     if (this.#phase === 'joining' && isTrue) this.enter('refused', { kind: 'incompatible', ...other }, out);
   }
 
-  /** Takes an update about a later life of this node's own name. */
+  /** Handles a report of a later generation of this node's own name. */
   laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void {
     const { parts } = this.#deps;
     if (life.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;
@@ -118,8 +123,8 @@ export class Joiner {
       this.#check.start(now, life, out);
       return;
     }
-    // No other node can be at our own address. This is an old message from an earlier life whose clock was ahead, or
-    // a forgery. An old message comes again.
+    // No other node can be at our own address. The report is forged, or comes from an earlier run whose clock was
+    // ahead. A genuine report is repeated, so it is safe to skip this one.
     if (now < this.#mayRenewAt) return;
     this.#mayRenewAt = after(now, renewEveryMs);
     this.#renewEpoch(life.epoch, out);
@@ -141,12 +146,12 @@ export class Joiner {
     this.#check.slip(byMs);
   }
 
-  /** True while this node takes part: from when it is up until it has left. */
+  /** True from when this node is up until it has left. */
   get isRunning(): boolean {
     return this.#phase === 'up' || this.#phase === 'leaving';
   }
 
-  /** True while this node answers accusations. */
+  /** True while this node refutes accusations. */
   get isUp(): boolean {
     return this.#phase === 'up';
   }
@@ -181,7 +186,7 @@ export class Joiner {
     else antiEntropy.compare(now, peer, welcome, out);
   }
 
-  /** Introduces this node to one that does not know it, and asks for that node's members. */
+  /** Introduces this node to a peer that does not list it as alive, and requests that peer's members. */
   #introduce(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
     this.#deps.antiEntropy.pullFirst(now, peer, out);
   }
@@ -201,8 +206,8 @@ export class Joiner {
   }
 
   /**
-   * Starts a new life above a reported epoch. Close to the largest number there is none; only a forged message gets
-   * there.
+   * Starts a new generation with an epoch above `epoch`. Does nothing if no higher epoch can be encoded, which only a
+   * forged message can cause.
    */
   #renewEpoch(epoch: number, out: SwimEffects): void {
     const { parts, facts } = this.#deps;
@@ -222,20 +227,26 @@ export class Joiner {
     return { epoch, address, status, incarnation: table.incarnationOf(slot) };
   }
 
-  /** A later life that the table has forgotten. A node whose clock was set back must take a higher epoch. */
+  /**
+   * Returns a later generation of the name that the table has already forgotten, if any. It makes a node whose clock
+   * was set back take a higher epoch.
+   */
   #forgottenLife({ name, epoch, address }: MemberLife): KnownLife | undefined {
     const lastEpoch = this.#deps.parts.lastEpochs.find(name);
     return lastEpoch > epoch ? { status: 'failed', epoch: lastEpoch, incarnation: 0, address } : undefined;
   }
 
   /**
-   * Before this node is up, its own entry means nothing: of two new nodes with the same name, the first to be up
-   * wins.
+   * Like `#knownOf`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
+   * the same name, the first to be up wins.
    */
   #knownOfOther(name: string): KnownLife | undefined {
     return name === this.#deps.parts.self.life.name ? undefined : this.#knownOf(name);
   }
 }
 
-/** Each new epoch is a new member to everyone else, so forged messages must not cause one after the other. */
+/**
+ * Minimum interval between epoch changes caused by unverified reports. Other nodes see each new epoch as a new member,
+ * so forged messages must not cause a series of them.
+ */
 const renewEveryMs = 5000;

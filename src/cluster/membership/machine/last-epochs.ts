@@ -1,8 +1,8 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /**
- * Remembers the highest epoch of each name, longer than the member table does. A node whose clock was set back learns from it that its
- * new epoch is too low.
+ * Remembers the highest epoch of each name for longer than the member table does. This lets a node whose clock was set
+ * back learn that its new epoch is too low.
  */
 export class LastEpochs {
   readonly #epochs = new BoundedMap<string, number>(namesMax);
@@ -17,5 +17,8 @@ export class LastEpochs {
   }
 }
 
-/** Names that are remembered, about 100 bytes each. Shared tables remember epochs of 8192 names, so this must not be less. */
+/**
+ * Maximum number of names, at about 100 bytes each. Shared tables remember the epochs of 8192 names, so it must not be
+ * lower.
+ */
 const namesMax = 8192;

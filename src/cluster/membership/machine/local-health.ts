@@ -1,7 +1,7 @@
 /**
- * Lifeguard's local health multiplier (Dadgar et al., section IV-A): how much this node doubts its own network and
- * processor. A failed probe, a missing nack and an accusation against this node add one; an answered probe subtracts
- * one. An unhealthy node waits longer before it suspects others.
+ * Lifeguard's local health multiplier (Dadgar et al., section IV-A): an estimate of how unreliable this node's own
+ * network and CPU are. A failed probe, a missing nack and an accusation against this node add one; an acknowledged
+ * probe subtracts one. An unhealthy node waits longer before it suspects others.
  */
 export class LocalHealth {
   readonly #max: number;
@@ -11,7 +11,7 @@ export class LocalHealth {
     this.#max = max;
   }
 
-  /** 0 is healthy. */
+  /** The score, from 0 (healthy) to the maximum. */
   get score(): number {
     return this.#score;
   }

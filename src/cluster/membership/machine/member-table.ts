@@ -4,25 +4,33 @@ import type { MemberStatus } from '../api.js';
 import type { MemberCatalogue, MemberLife } from './catalogue.js';
 
 /**
- * Number of leaves of the digest, as a power of two. One differing member of 10,000 brings about forty others with
- * it, and all leaves fit into one datagram.
+ * Log2 of the number of leaves of the digest. With 10,000 members a leaf covers about forty, which are all sent if one
+ * of them differs. All leaf hashes fit into one datagram.
  */
 export const leafBitsMax = 8;
 
 /**
- * All known members: columns indexed by slot.
+ * All members that this node knows, including itself and tombstones. They are stored in typed arrays indexed by *slot*,
+ * the number that `MemberCatalogue` assigns to a name. The table only stores: `Facts` decides which updates to apply.
  *
- * The table also keeps a digest of the live members (alive or suspect): each leaf is the XOR of hash(name, epoch,
- * incarnation) over a range of name hashes. The digest ignores whether a member is suspect. Suspicions end by
- * themselves, and would otherwise make every node request differences while one spreads.
+ * The table also maintains a digest of the live members (alive or suspect) for anti-entropy. Each leaf is the XOR of
+ * hash(name, epoch, incarnation) over a range of name hashes. The digest ignores whether a member is suspect.
+ * Suspicions end by themselves, and would otherwise make every node request differences while one spreads.
+ *
+ * Invariant: every change to a live slot is enclosed by `#count(slot, -1)` and `#count(slot, 1)`, so the digest and the
+ * counts always match the arrays.
  */
 export class MemberTable {
   readonly #catalogue: MemberCatalogue;
   readonly #leaves = new Uint32Array(1 << leafBitsMax);
+  /** Creation time of each tombstone by slot, oldest first. Has exactly the slots that are `failed` or `left`. */
   readonly #goneAt = new Map<number, MonotonicMs>();
+  /** By slot: index into `statusNames`. 0 means that the slot is not in this table. */
   #status = new Uint8Array(16);
   #incarnation = new Uint32Array(16);
+  /** By slot: the incarnation that the member itself last announced. */
   #stated = new Uint32Array(16);
+  /** By slot: the catalogue's number for the member's generation. The table holds one reference to it. */
   #life = new Uint32Array(16);
   #hash = 0;
   #live = 0;
@@ -32,7 +40,7 @@ export class MemberTable {
     this.#catalogue = catalogue;
   }
 
-  /** Members that are alive or suspect, including this node. */
+  /** Number of members that are alive or suspect, including this node. */
   get liveCount(): number {
     return this.#live;
   }
@@ -41,12 +49,12 @@ export class MemberTable {
     return this.#suspects;
   }
 
-  /** Tombstones: members that failed or left and are still remembered. */
+  /** Number of tombstones: members that failed or left and are still remembered. */
   get goneCount(): number {
     return this.#goneAt.size;
   }
 
-  /** XOR over the live members. Equal tables have equal hashes. */
+  /** XOR of the hashes of all live members. Equal tables have equal hashes. */
   get hash(): number {
     return this.#hash;
   }
@@ -80,7 +88,7 @@ export class MemberTable {
   }
 
   /**
-   * The incarnation at which the member itself stated what `lifeOf` returns. A suspicion may have raised
+   * The incarnation at which the member itself announced what `lifeOf` returns. A suspicion may have raised
    * `incarnationOf` above it.
    */
   statedOf(slot: number): number {
@@ -105,7 +113,7 @@ export class MemberTable {
     return bits === 0 ? 0 : this.#catalogue.hashOf(slot) >>> (32 - bits);
   }
 
-  /** When a member was found gone. `undefined` while it is live. */
+  /** When a member was marked as failed or left. `undefined` while it is live. */
   findGoneAt(slot: number): MonotonicMs | undefined {
     return this.#goneAt.get(slot);
   }
@@ -115,7 +123,7 @@ export class MemberTable {
     return this.#goneAt.keys();
   }
 
-  /** Stores a new member, a new life of one, or a change of what it says about itself. Returns its slot. */
+  /** Stores a new member, a new generation of one, or a newer announcement, and marks it as alive. Returns its slot. */
   put(life: MemberLife, incarnation: number): number {
     const known = this.findSlot(life.name);
     const slot = known >= 0 ? known : this.#catalogue.retainSlot(life.name);
@@ -132,7 +140,9 @@ export class MemberTable {
     return slot;
   }
 
-  /** Changes status and incarnation of a known member. `now` is the date of a tombstone. */
+  /**
+   * Changes the status and incarnation of a known member. `now` becomes the time of the tombstone, if one is created.
+   */
   mark(slot: number, status: MemberStatus, incarnation: number, now: MonotonicMs): void {
     this.#count(slot, -1);
     this.#status[slot] = statusNames.indexOf(status);
@@ -152,7 +162,7 @@ export class MemberTable {
     this.#catalogue.releaseSlot(slot);
   }
 
-  /** XOR of leaf `index` of `1 << bits`. */
+  /** Hash of leaf `index` when the digest is folded to `1 << bits` leaves. */
   leafHash(index: number, bits: number): number {
     const width = 1 << (leafBitsMax - bits);
     let hash = 0;

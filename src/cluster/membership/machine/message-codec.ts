@@ -41,7 +41,7 @@ export function partToBytes(message: SwimMessage): Uint8Array {
   return writer.take();
 }
 
-/** The 16 bits that stand for a table's name. */
+/** The 16-bit hash that identifies an attached table on the wire. */
 export function tableNumber(name: string): number {
   return hashText(name) & 0xffff;
 }

@@ -7,19 +7,19 @@ import { leafBitsMax } from './member-table.js';
 import type { Accusation, KnownLife, NumberedDigest, SyncMessage } from './messages.js';
 
 /**
- * Fields that several parts share. A value out of range makes the reader fail, so that the part counts as malformed.
+ * Encoding of the fields that several SWIM messages share. A value out of range makes the reader fail, so that the
+ * message counts as malformed.
  */
 
 /** Highest incarnation. A member that reaches it starts a new epoch. Only forged messages get there. */
 export const incarnationMax = 0x7fff_ffff;
 
-/** Most tables whose digests acknowledgements can carry. */
+/** Maximum number of attached tables whose digests an ack can carry. */
 export const attachedTablesMax = 16;
 
 /** Longest `host:port`: a DNS name of 253 bytes, brackets and a port. */
 const addressBytesMax = 261;
 
-/** Writes name and epoch. */
 export function writeId(writer: ByteWriter, name: string, epoch: number): void {
   writer.text(name);
   writeEpoch(writer, epoch);
@@ -52,7 +52,7 @@ export function readAddress(reader: ByteReader): string {
   return address;
 }
 
-/** Reads an incarnation. */
+/** Reads an incarnation. A value above `incarnationMax` makes the reader fail. */
 export function readIncarnation(reader: ByteReader): number {
   const incarnation = reader.varint();
   if (incarnation > incarnationMax) failReader(reader);
@@ -76,7 +76,7 @@ export function writeAccusation(writer: ByteWriter, accusation: Accusation): voi
   writer.text(accusation.from);
 }
 
-/** Writes a life with its incarnation. */
+/** Writes a member's generation with its incarnation. */
 export function writeLife(writer: ByteWriter, life: MemberLife, incarnation: number): void {
   writeId(writer, life.name, life.epoch);
   writer.varint(incarnation);
@@ -132,7 +132,7 @@ export function readTables(reader: ByteReader): readonly NumberedDigest[] {
 const noTables: readonly NumberedDigest[] = [];
 const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'failed', 'left'];
 
-/** Writes what is known about a name. */
+/** Writes the `known` field of a `welcome`. A status byte of 0 means that the name is unknown. */
 export function writeKnown(writer: ByteWriter, known: KnownLife | undefined): void {
   writer.u8(known === undefined ? 0 : 1 + statuses.indexOf(known.status));
   if (known === undefined) return;
@@ -158,7 +158,7 @@ export function readKnown(reader: ByteReader): KnownLife | undefined {
   };
 }
 
-/** Reads the leaves of a table request. */
+/** Reads the leaf hashes of a `sync` request. Returns `undefined` if they are malformed. */
 export function readSync(reader: ByteReader): SyncMessage | undefined {
   const bits = reader.u8();
   if (bits > leafBitsMax || reader.remaining < 4 << bits) return undefined;
@@ -167,7 +167,7 @@ export function readSync(reader: ByteReader): SyncMessage | undefined {
   return { kind: 'sync', bits, leaves };
 }
 
-/** Makes the reader fail from now on, as a field out of range does. */
+/** Puts the reader into its failed state by reading past the end. */
 function failReader(reader: ByteReader): void {
   reader.bytes(reader.remaining + 1);
 }

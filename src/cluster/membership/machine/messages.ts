@@ -22,7 +22,7 @@ export type SwimMessage =
   | SpreadMessage
   | DirectMessage;
 
-/** Asks whether this life of this name is here. The answer is `ack`, or `gone` if another node is at the address. */
+/** Probes one generation of a member. The response is `ack`, or `gone` if another node is at the address. */
 export interface PingMessage {
   readonly kind: 'ping';
   readonly seq: number;
@@ -30,7 +30,7 @@ export interface PingMessage {
   readonly epoch: number;
 }
 
-/** Answers a ping, or reports that a member answered a ping that was sent on request. */
+/** Response to a ping. A relay also sends it when the target of an indirect probe has responded. */
 export interface AckMessage extends Digest {
   readonly kind: 'ack';
   readonly seq: number;
@@ -51,7 +51,9 @@ export interface NumberedDigest extends TableDigest {
   readonly table: number;
 }
 
-/** Asks the receiver to ping a member (SWIM's ping-req), and to report if there was no answer after `nackMs`. */
+/**
+ * SWIM's ping-req: the receiver pings a member for the sender, and sends `nack` if there is no response after `nackMs`.
+ */
 export interface AskMessage {
   readonly kind: 'ask';
   readonly seq: number;
@@ -61,13 +63,15 @@ export interface AskMessage {
   readonly nackMs: number;
 }
 
-/** The relay received the request and got no answer in time. The answer may be late, or the member dead. */
+/** The relay received the ping-req but got no response in time. The response may be late, or the member dead. */
 export interface NackMessage {
   readonly kind: 'nack';
   readonly seq: number;
 }
 
-/** Answers a ping for another node: that one is not here, this one is. */
+/**
+ * Response to a ping that was meant for another node. `name` and `epoch` identify the node that is at the address now.
+ */
 export interface GoneMessage {
   readonly kind: 'gone';
   readonly seq: number;
@@ -75,19 +79,22 @@ export interface GoneMessage {
   readonly epoch: number;
 }
 
-/** What a member states about itself, sent by it or passed on. `alive` is an update, `record` answers a table request. */
+/**
+ * A member's announcement of itself, sent directly or forwarded. `alive` is a gossip update, `record` is part of the
+ * response to `sync`.
+ */
 export interface RecordMessage {
   readonly kind: 'alive' | 'record';
   readonly life: MemberLife;
   readonly incarnation: number;
 }
 
-/** What one member reports about another. */
+/** One member's report that another is suspect or failed. */
 export interface Accusation {
   readonly name: string;
   readonly epoch: number;
   readonly incarnation: number;
-  /** Name of the member that reports it. */
+  /** Name of the accuser. */
   readonly from: string;
 }
 
@@ -111,7 +118,7 @@ export interface LeftMessage {
   readonly incarnation: number;
 }
 
-/** Introduces a node that wants to join, and asks what is known about it. May be repeated. */
+/** Requests what is known about the name of a node that is joining or reconnecting. May be repeated. */
 export interface JoinMessage {
   readonly kind: 'join';
   readonly nonce: number;
@@ -119,14 +126,14 @@ export interface JoinMessage {
   readonly incarnation: number;
 }
 
-/** Answers `join`: the size of the member table here, and what is known about the sender's name. */
+/** Response to `join`: the digest of the responder's member table, and its entry for the joining node's name. */
 export interface WelcomeMessage extends Digest {
   readonly kind: 'welcome';
   readonly nonce: number;
   readonly known: KnownLife | undefined;
 }
 
-/** What the answering node knows about the sender's name. */
+/** The responder's entry for the name in a `join`. */
 export interface KnownLife {
   readonly epoch: number;
   readonly incarnation: number;
@@ -141,10 +148,10 @@ export interface SyncMessage {
   readonly leaves: readonly number[];
 }
 
-/** Ends the answer to `sync`. */
+/** Ends the response to `sync`. */
 export interface SyncEndMessage extends Digest {
   readonly kind: 'sync-end';
-  /** There was more than the answer may contain. */
+  /** True if more members differed than one response may contain. */
   readonly truncated: boolean;
 }
 
@@ -167,16 +174,13 @@ export interface MetadataMessage {
   readonly bytes: Uint8Array;
 }
 
-/**
- * Padding. It makes a question as long as its longest answer, so that a forged sender address cannot multiply
- * traffic.
- */
+/** Padding that makes a request longer, so that a forged sender address cannot be used to amplify traffic. */
 export interface PadMessage {
   readonly kind: 'pad';
   readonly bytes: number;
 }
 
-/** A user's message for all members. Each origin numbers its messages. */
+/** An application message for all members. Each origin numbers its messages. */
 export interface SpreadMessage {
   readonly kind: 'spread';
   readonly name: string;
@@ -186,7 +190,7 @@ export interface SpreadMessage {
   readonly bytes: Uint8Array;
 }
 
-/** A user's message for the receiver alone. */
+/** An application message for the receiver only. */
 export interface DirectMessage {
   readonly kind: 'direct';
   readonly topic: string;

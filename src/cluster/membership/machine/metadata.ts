@@ -9,7 +9,7 @@ import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 import { pickSlots } from './probe-order.js';
 
-/** Metadata that is being fetched. */
+/** A fetch in progress of one version of a member's metadata. */
 interface Pull {
   readonly slot: number;
   readonly epoch: number;
@@ -17,25 +17,35 @@ interface Pull {
   readonly bytes: Uint8Array;
   /** One flag for each range that arrived. */
   readonly got: Uint8Array;
+  /** Number of ranges that have not arrived. */
   missing: number;
-  /** The first range that was never requested. */
+  /** Index of the first range that was never requested. */
   next: number;
   retryAt: MonotonicMs;
+  /** Number of timeouts since a range last arrived. */
   tries: number;
   /** How often the complete content did not match its hash. */
   broken: number;
 }
 
 /**
- * Metadata of members. Gossip carries version and hash. The content is requested in ranges: from the member itself,
- * and if that is silent from other members. Only a few members are fetched at a time. Content that does not match its
- * hash is thrown away.
+ * Fetches, caches and serves the metadata of members. Gossip carries only its version, hash and length. When these
+ * change, the member is queued in `WorkQueue`, and `begin` starts a fetch, for at most `pullsMax` members at a time.
+ *
+ * A fetch requests fixed-size ranges in a sliding window. The first attempt goes to the member itself, and every second
+ * retry to a random alive member. The fetch ends when the content is complete, after `triesMax` retries without
+ * progress, or after `brokenMax` hash mismatches.
+ *
+ * Invariant: content is cached only if it matches the gossiped hash, and is returned only while its epoch and version
+ * are those in the member table.
  */
 export class Metadata {
   readonly #parts: SwimParts;
   readonly #facts: Facts;
   readonly #outbox: Outbox;
+  /** Verified metadata by slot. An entry may be of an older version than the member table lists. */
   readonly #held = new Map<number, { readonly epoch: number; readonly version: number; readonly bytes: Uint8Array }>();
+  /** Fetches in progress, by slot. */
   readonly #pulls = new Map<number, Pull>();
   readonly #picked: number[] = [];
 
@@ -61,7 +71,7 @@ export class Metadata {
     return held?.epoch === life.epoch && held.version === life.metadataVersion ? held.bytes : undefined;
   }
 
-  /** Starts waiting requests, as many as may run at once. */
+  /** Starts queued fetches, up to `pullsMax` in progress. */
   begin(now: MonotonicMs, out: SwimEffects): void {
     const { workQueue, table } = this.#parts;
     while (workQueue.wantsMetadata && this.#pulls.size < pullsMax) {
@@ -79,7 +89,7 @@ export class Metadata {
     }
   }
 
-  /** Answers a request for a range. Unknown senders get nothing. */
+  /** Responds to a request for a range. Requests of unknown senders are dropped. */
   answer(asker: SyncPeer, wanted: MetadataWantedMessage, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     const slot = table.findSlot(wanted.name);
@@ -100,7 +110,7 @@ export class Metadata {
     this.#outbox.toAddress(asker.address, -1, [{ kind: 'metadata', name, epoch, version, offset, bytes: range }], out);
   }
 
-  /** Takes a range. Ranges may arrive in any order. */
+  /** Handles a received range. Ranges may arrive in any order. */
   receive(now: MonotonicMs, message: MetadataMessage, out: SwimEffects): void {
     const slot = this.#parts.table.findSlot(message.name);
     const pull = slot < 0 ? undefined : this.#pulls.get(slot);
@@ -127,7 +137,7 @@ export class Metadata {
       if (now < pull.retryAt) continue;
       pull.tries += 1;
       if (pull.tries > triesMax || !this.#isWanted(pull)) {
-        // Given up for now. The next change of the member starts it again.
+        // Abandon the fetch. The member's next change starts a new one.
         this.#pulls.delete(pull.slot);
         this.begin(now, out);
       } else {
@@ -181,7 +191,10 @@ export class Metadata {
     this.#outbox.question({ address: table.lifeOf(from).address, slot: -1, share: 0.3 }, [wanted], out);
   }
 
-  /** What fits into a datagram beside headers, names and encryption. All nodes of a cluster must use the same value. */
+  /**
+   * Size of a range: what fits into a datagram beside headers, names and encryption. All nodes of a cluster must use
+   * the same value.
+   */
   get #rangeBytes(): number {
     return this.#parts.options.datagramMaxBytes >= 1300 ? 1024 : 256;
   }
@@ -206,12 +219,12 @@ export class Metadata {
   }
 }
 
-/** Members fetched at one time. This also limits the memory for incomplete content. */
+/** Maximum number of concurrent fetches. This also limits the memory for incomplete content. */
 const pullsMax = 8;
-/** Ranges requested at once. */
+/** Maximum number of outstanding range requests of one fetch. */
 const windowRanges = 8;
 const triesMax = 6;
-/** Headers of datagram and part, including names. */
+/** Bytes that the datagram and part headers add to a range, including names. */
 const rangeHeadBytes = 172;
-/** After this many mismatches the content is given up until the member changes it. */
+/** After this many hash mismatches, the fetch is abandoned until the member changes its metadata. */
 const brokenMax = 3;

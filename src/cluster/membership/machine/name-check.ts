@@ -3,18 +3,18 @@ import type { SwimEffects } from './swim-effects.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** Another life of this node's own name that may be alive. */
+/** Another generation with this node's name, which may be alive. */
 export interface OtherLife {
   readonly epoch: number;
   readonly address: string;
 }
 
-/** Result of a check. */
+/** Result of a check: whether the other generation responded. */
 export type NameVerdict = { readonly kind: 'answers' | 'silent'; readonly other: OtherLife };
 
 /**
- * Checks whether another life of this node's own name answers at its address: several pings, then silence counts.
- * Only one check runs at a time.
+ * Checks whether another generation with this node's name responds at its address. It sends several pings, and
+ * concludes `silent` if none is acknowledged within `nameCheckMs`. Only one check runs at a time.
  */
 export class NameCheck {
   readonly #parts: SwimParts;
@@ -51,17 +51,17 @@ export class NameCheck {
     this.#ping(now, out);
   }
 
-  /** Takes an answer. Returns the result if the answer was for this check. */
+  /** Handles an ack. Returns the verdict if the ack belongs to this check. */
   acked(seq: number): NameVerdict | undefined {
     return this.#other !== undefined && seq === this.#seq ? this.#end('answers') : undefined;
   }
 
-  /** Takes the answer that another node is at the address. */
+  /** Handles a `gone` response (another node is at the address), which counts as silence. */
   gone(seq: number): NameVerdict | undefined {
     return this.#other !== undefined && seq === this.#seq ? this.#end('silent') : undefined;
   }
 
-  /** Repeats the question, or gives up. */
+  /** Repeats the ping when it is due. Returns the verdict `silent` at the deadline. */
   tick(now: MonotonicMs, out: SwimEffects): NameVerdict | undefined {
     if (this.#other === undefined) return undefined;
     if (now >= this.#endAt) return this.#end('silent');
@@ -89,5 +89,5 @@ export class NameCheck {
   }
 }
 
-/** If a fifth of the datagrams is lost, one of four pings is answered with a probability of 98 %. */
+/** With 20 % packet loss, at least one of four pings is acknowledged with a probability of 98 %. */
 const pingsPerCheck = 4;

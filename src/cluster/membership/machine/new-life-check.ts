@@ -8,21 +8,23 @@ import type { SwimParts } from './swim-parts.js';
 interface NewLife {
   readonly record: RecordMessage;
   readonly endAt: MonotonicMs;
-  /** When the question is repeated. Infinity after that. */
+  /** When the ping is repeated. Infinity once it has been repeated. */
   repeatAt: number;
 }
 
 /**
- * Checks reports that a live member was restarted, before the new life replaces the old one. The new life must answer
- * at its address, even if that address is unchanged. Otherwise one faulty node could remove any member at once, and
- * without a cluster key anyone could. A report that is not confirmed in time is dropped and not passed on; it may
- * come again. A member that is already gone needs no such check.
+ * Verifies a report that a live member has restarted, before the new generation replaces the old one. The new
+ * generation must acknowledge a ping at its address, even if that address is unchanged. Otherwise one faulty node could
+ * remove any member immediately, and without a cluster key anyone could. A report that is not confirmed in time is
+ * dropped and not forwarded; it may come again. A member that has already failed or left needs no check.
  */
 export class NewLifeCheck {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
+  /** Checks in progress, by the sequence number of their ping. */
   readonly #open = new Map<number, NewLife>();
+  /** The report that `acked` returned last. `isUnconfirmed` lets this very object pass. */
   #confirmed: RecordMessage | undefined;
 
   constructor(parts: SwimParts, outbox: Outbox, drawSeq: () => number) {
@@ -38,7 +40,7 @@ export class NewLifeCheck {
     return next;
   }
 
-  /** Returns true while a later life of the member at `slot` is unconfirmed, and asks that life to answer. */
+  /** Returns true if a later generation of the member at `slot` still needs confirmation, and starts a check for it. */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean {
     const { table, counts, options } = this.#parts;
     const { name, epoch } = record.life;
@@ -58,7 +60,10 @@ export class NewLifeCheck {
     return true;
   }
 
-  /** Takes an answer. Returns the report that it confirms; the caller must pass it to `learn` before anything else. */
+  /**
+   * Handles an ack. Returns the report that it confirms, which the caller must pass to `Facts.learn` before anything
+   * else.
+   */
   acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
     const life = this.#open.get(seq)?.record.life;
     if (life === undefined || life.name !== name || life.epoch !== epoch) return undefined;
@@ -67,7 +72,7 @@ export class NewLifeCheck {
     return this.#confirmed;
   }
 
-  /** Takes the answer that another node is at the address. Returns true if the question came from here. */
+  /** Handles a `gone` response (another node is at the address). Returns true if it belongs to one of these checks. */
   gone(seq: number): boolean {
     return this.#drop(seq);
   }
@@ -94,5 +99,8 @@ export class NewLifeCheck {
   }
 }
 
-/** Checks in progress. With two pings each, forged reports cannot make a node send more than 128 pings per second. */
+/**
+ * Maximum number of checks in progress. With two pings each, forged reports cannot make a node send more than 128 pings
+ * per second.
+ */
 const checksMax = 64;

@@ -4,15 +4,22 @@ import { PacketWriter } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**
- * Builds and sends datagrams. A member that is suspected, or considered failed, is told so with any message to it
- * (Lifeguard's buddy system). The space that is left carries updates.
+ * Builds, encrypts and sends all datagrams of the SWIM state machine. Each method builds its datagrams synchronously in
+ * one shared buffer.
+ *
+ * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation,
+ * so that it can refute it (Lifeguard's buddy system). Queued gossip fills the remaining space. Unknown nodes, for
+ * which `slot` is -1, get neither.
+ *
+ * Without a cluster key, sender addresses can be forged. To prevent amplification, requests with long responses are
+ * padded, and gossip is piggybacked on a response only if it goes to the member's known address.
  */
 export class Outbox {
   readonly #parts: SwimParts;
   readonly #writer: PacketWriter;
   /**
-   * Wire version for nodes whose versions are unknown. It starts with the lowest, which most nodes can read, until a
-   * node says that it cannot.
+   * Wire version for nodes whose versions are unknown. It starts as the lowest, which most nodes can read, and is
+   * changed by `setUnknownPeerVersion`.
    */
   #unknownPeerVersion: number;
 
@@ -23,7 +30,7 @@ export class Outbox {
     this.#writer = new PacketWriter(parts.options.label, parts.options.datagramMaxBytes - overheadBytes);
   }
 
-  /** Sends messages to a known member, with a notice if it is suspected, and updates. */
+  /** Sends messages to a known member, together with its accusation, if any, and queued gossip. */
   toMember(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     const { table } = this.#parts;
     this.#begin(slot);
@@ -34,8 +41,8 @@ export class Outbox {
   }
 
   /**
-   * Answers at the address that a question came from. `slot` is the sender, or -1 for an unknown one, which gets no
-   * updates.
+   * Sends messages to an address, usually the source of a request. `slot` is the member there, or -1 for an unknown
+   * node, which gets no gossip.
    */
   toAddress(address: string, slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
@@ -43,8 +50,8 @@ export class Outbox {
     if (slot >= 0) {
       this.#addNotice(slot);
       const { table, datagramSeal, isAt } = this.#parts;
-      // In clear text anyone can send a question in a member's name from another address. The answer must not send
-      // all the updates there.
+      // Without encryption, anyone can send a request in a member's name from another address. The response must not
+      // carry the queued gossip there.
       const isSafe = datagramSeal !== undefined || isAt(table.lifeOf(slot).address, address);
       if (isSafe) this.#packUpdates();
     }
@@ -63,8 +70,8 @@ export class Outbox {
   }
 
   /**
-   * Tells a suspect that it is suspected, or only pings it if the suspicion is private, because any response ends that.
-   * No updates are added: their few transmissions would be wasted on a member that is probably unreachable.
+   * Notifies a suspect of its suspicion. If the suspicion is private, only pings it, because any response ends that
+   * suspicion. No gossip is added: its few transmissions would be wasted on a member that is probably unreachable.
    */
   sendNotice(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
@@ -75,7 +82,7 @@ export class Outbox {
     this.#send(address, out);
   }
 
-  /** Tells a member this node's incarnation. Nothing is added, so the datagram never causes another one in response. */
+  /** Sends this node's `alive` to a member. Nothing is added, so the datagram never causes another one in response. */
   sendAlive(slot: number, out: SwimEffects): void {
     const { self, table } = this.#parts;
     this.#begin(slot);
@@ -83,7 +90,7 @@ export class Outbox {
     this.#send(table.lifeOf(slot).address, out);
   }
 
-  /** Sends a question in a datagram of full size, so that a forged sender address cannot multiply traffic. */
+  /** Sends a request padded to a full datagram, so that a forged sender address cannot amplify traffic. */
   padded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(-1);
     for (const message of messages) this.#writer.add(message);
@@ -92,8 +99,8 @@ export class Outbox {
   }
 
   /**
-   * Asks a member for an answer that may need several datagrams. In clear text, the length of the question limits
-   * that of the answer.
+   * Sends a request whose response may need several datagrams. Without encryption it is padded, because its length
+   * limits that of the response.
    */
   question(to: QuestionTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(to.slot);
@@ -104,7 +111,7 @@ export class Outbox {
     this.#send(to.address, out);
   }
 
-  /** Asks over a stream, after a datagram got no answer. */
+  /** Sends a request over a stream connection, after a datagram got no response. */
   overStream(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
@@ -139,13 +146,13 @@ export class Outbox {
     return { sent, packets: packets + 1 };
   }
 
-  /** Tells a node with an unreadable version which versions this node reads. */
+  /** Sends the range of wire versions that this node reads to a node that used an unsupported one. */
   versionNotice(address: string, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#parts.self.life;
     this.#emit(address, this.#writer.versionNotice(wireMin, wireMax), out);
   }
 
-  /** Sets the wire version for unknown nodes: one of them used it, or said that it reads no lower one. */
+  /** Sets the wire version for unknown nodes, after one of them has used it or named it in a version notice. */
   setUnknownPeerVersion(version: number): void {
     this.#unknownPeerVersion = version;
   }
@@ -166,7 +173,7 @@ export class Outbox {
 
   #addNotice(slot: number): void {
     const { options, table, suspicions, self } = this.#parts;
-    // A private suspicion is not told to its subject either.
+    // A private suspicion is not revealed to the suspect either.
     if (!options.buddy || table.isAlive(slot) || suspicions.find(slot)?.isPrivate === true) return;
     const { name, epoch } = table.lifeOf(slot);
     const incarnation = table.incarnationOf(slot);
@@ -193,10 +200,10 @@ export class Outbox {
   }
 }
 
-/** Drawn sequence numbers start above it, so its acknowledgement answers no probe. */
+/** Sequence number for a ping whose ack must match no probe. Drawn sequence numbers start above it. */
 const unusedSeq = 0;
 
-/** The receiver of a question, and the minimum length of the question as a share of a full datagram. */
+/** The receiver of a request, and the request's minimum length as a fraction (`share`) of a full datagram. */
 export interface QuestionTarget {
   readonly address: string;
   readonly slot: number;

@@ -6,15 +6,15 @@ import { sealedMark } from './datagram-seal.js';
 import type { SwimMessage } from './messages.js';
 
 /**
- * A datagram:
+ * Layout of a datagram:
  *
  *     version: u8 | label hash: u32 | sender name: text | sender epoch: 7 bytes | parts...
  *     part: kind u8 | length varint | body
  *
- * With a key, all of this is encrypted, see `datagram-seal.ts`. The label hash is at the same position.
+ * With a cluster key, all of this is encrypted, see `datagram-seal.ts`. The label hash is at the same position.
  *
- * Version 0 is the answer of a node that cannot read the sender's version: `0 | label hash | lowest u8 | highest u8`.
- * It stays the same in all releases.
+ * Version 0 is the *version notice*, the response of a node that cannot read the sender's version:
+ * `0 | label hash | lowest u8 | highest u8`. Its format is the same in all releases.
  */
 
 /** The sender of a datagram, as the datagram states it. */
@@ -36,7 +36,7 @@ export class PacketWriter {
     this.#maxBytes = maxBytes;
   }
 
-  /** Bytes so far. */
+  /** Bytes written to the current datagram. */
   get length(): number {
     return this.#writer.length;
   }
@@ -74,7 +74,7 @@ export class PacketWriter {
     return this.#writer.view();
   }
 
-  /** The answer to a datagram with an unreadable version. */
+  /** Builds the response to a datagram with an unsupported version. */
   versionNotice(wireMin: number, wireMax: number): Uint8Array {
     this.#writer.reset();
     this.#writer.u8(0);
@@ -154,8 +154,8 @@ export class PacketReader {
 }
 
 /**
- * Returns true if a datagram that was refused came from another scalebus node, with another label or key. Port scanners and health checks
- * send other things.
+ * Returns true if a rejected datagram appears to come from a scalebus node with another label or key, rather than from
+ * a port scanner or health check.
  */
 export function isFromNode(bytes: Uint8Array): boolean {
   const reader = new ByteReader(bytes);
@@ -167,12 +167,12 @@ export function isFromNode(bytes: Uint8Array): boolean {
   return reader.ok && version > 0 && version < sealedMark;
 }
 
-/** A sealed datagram without content. */
+/** Length of an encrypted datagram without content. */
 const sealedBytesMin = 45;
 
 const noHead: PacketHead = { version: 0, name: '', epoch: 0 };
 
-// `ok` changes with every read. The compiler does not expect that of a getter that it has narrowed.
+// A function, because `ok` changes with every read, and the compiler would keep its narrowing of the getter.
 function isSpoilt(reader: ByteReader): boolean {
   return !reader.ok;
 }

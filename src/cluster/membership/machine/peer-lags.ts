@@ -1,8 +1,8 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * How late members are: the delay of a member's event loop as it reported it, and for a suspect the time since it was
- * last heard. Only members that are late have an entry.
+ * Tracks the lag of members: the event loop delay that a member reported or, after a failed probe, the duration of its
+ * silence. Only lagging members have an entry.
  */
 export class PeerLags {
   readonly #late = new Map<number, number>();
@@ -13,17 +13,17 @@ export class PeerLags {
     this.#now = now;
   }
 
-  /** Sets the current time, which silences are measured up to. */
+  /** Sets the current time, up to which silences are measured. */
   reach(now: MonotonicMs): void {
     this.#now = now;
   }
 
-  /** Notes that nothing was heard from a member since `from`. The first call counts. */
+  /** Records that a member has been silent since `from`. Later calls do not move the start. */
   silentFrom(slot: number, from: MonotonicMs): void {
     if (!this.#silent.has(slot)) this.#silent.set(slot, from);
   }
 
-  /** Notes that a member was heard again. Until it reports its own delay, its silence counts as one. */
+  /** Ends a member's silence. Its duration counts as the lag until the member reports its own delay. */
   heard(slot: number): void {
     const from = this.#silent.get(slot);
     if (from === undefined) return;
@@ -31,7 +31,7 @@ export class PeerLags {
     this.#late.set(slot, Math.round(this.#now - from));
   }
 
-  /** Notes an answer, with the delay of the member's event loop. */
+  /** Records the event loop delay that a member reported in an ack. */
   answered(slot: number, lagMs: number): void {
     if (lagMs > 0) this.#late.set(slot, lagMs);
     else this.#late.delete(slot);
@@ -42,7 +42,7 @@ export class PeerLags {
     this.#silent.delete(slot);
   }
 
-  /** How late a member is. 0 if it is on time. */
+  /** A member's lag in milliseconds. 0 if it is on time. */
   find(slot: number): number {
     const from = this.#silent.get(slot);
     return from === undefined ? (this.#late.get(slot) ?? 0) : Math.max(0, Math.round(this.#now - from));

@@ -4,10 +4,10 @@ import type { Facts } from './facts.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';
 
 /**
- * Suspicions that a node does not spread. If nothing at all was heard while a probe waited (no answer, no nack, no
- * datagram of anyone), this node's own network is the likely cause. The member becomes suspect here, so that no work
- * is sent there, but no other node is told. The first datagram that arrives ends these suspicions, and the members
- * are probed again. A node that stays partitioned spreads its result when the suspicions run out.
+ * Suspicions that this node does not gossip. If no datagram from anyone arrived while a probe was waiting, this node's
+ * own network is the likely cause. The member becomes suspect locally, so that no work is sent to it, but other nodes
+ * are not notified. The first datagram that arrives ends these suspicions, and the members are probed again. A node
+ * that stays partitioned gossips its verdicts when the suspicions expire.
  */
 export class PrivateSuspicions {
   readonly #parts: SwimParts;
@@ -20,15 +20,15 @@ export class PrivateSuspicions {
   }
 
   /**
-   * Returns true if a probe that waited since `waitedFrom` proves nothing, because other members could have been
-   * heard and were not.
+   * Returns true if a failed probe is probably this node's own failure: there are other members, but nothing has been
+   * received since `waitedFrom`.
    */
   isOwnFault(waitedFrom: MonotonicMs): boolean {
     const { options, table, contactCheck } = this.#parts;
     return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.heardAt < waitedFrom;
   }
 
-  /** Suspects a member without telling other nodes. */
+  /** Suspects a member without notifying other nodes. */
   suspect(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { table, suspicions, suspectNotices, self } = this.#parts;
     if (!table.isAlive(slot) || this.#slots.length >= suspicionsMax) return;
@@ -58,5 +58,8 @@ export class PrivateSuspicions {
   }
 }
 
-/** More than the probes that fit into the time for which suspicions are extended. */
+/**
+ * Maximum number of private suspicions. It exceeds the number of probes that fit into the time for which suspicions are
+ * extended.
+ */
 const suspicionsMax = 64;

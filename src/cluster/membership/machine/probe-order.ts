@@ -16,7 +16,7 @@ export class ProbeOrder {
     this.#random = random;
   }
 
-  /** The next slot below `capacity` that `isWanted`, or -1 if there is none. */
+  /** The next slot below `capacity` that passes `isWanted`, or -1 if there is none. */
   next(capacity: number, isWanted: (slot: number) => boolean): number {
     if (capacity === 0) return -1;
     if (1 << this.#bits < capacity || this.#key === 0) this.#begin(capacity);
@@ -51,8 +51,8 @@ export function permute(value: number, bits: number, key: number): number {
 }
 
 /**
- * Writes up to `count` different slots that `isWanted` into `into`, each equally likely. Returns their number. It
- * tries random slots first and scans from a random position if few slots qualify.
+ * Fills `into` with up to `count` distinct random slots that pass `isWanted`, and returns how many. It tries random
+ * slots first, and scans from a random position if few slots qualify.
  */
 export function pickSlots(
   random: Random,

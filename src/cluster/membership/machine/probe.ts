@@ -9,7 +9,6 @@ import { pickSlots, ProbeOrder } from './probe-order.js';
 import { Ring } from './ring.js';
 import { RoundTrips } from './round-trips.js';
 
-/** What the prober works with. */
 export interface ProberDeps {
   readonly parts: SwimParts;
   readonly facts: Facts;
@@ -25,21 +24,31 @@ interface Probe {
   readonly epoch: number;
   readonly seq: number;
   startedAt: MonotonicMs;
+  /** When the direct ping times out and the indirect probes begin. */
   timeoutAt: MonotonicMs;
+  /** End of the probe period. Without an ack by then, the probe fails. */
   deadlineAt: MonotonicMs;
   readonly timeoutMs: number;
   phase: 'direct' | 'indirect' | 'answered';
+  /** Number of relays that got a ping-req. Each should send a nack if it gets no ack. */
   nacksDue: number;
   nacks: number;
 }
 
 /**
- * SWIM's failure detector (section 3.1). Each period one member is pinged. If it does not answer in time, k other
- * members ping it too, and a stream is tried. If no answer of any kind comes until the period ends, the member is
- * accused. A late answer counts.
+ * SWIM's failure detector (section 3.1). `SwimMachine` ticks it, and `Receiver` passes it the responses. Each period it
+ * probes one member, and at most one probe is in progress:
  *
- * Additions of ours: suspected members are probed before their turn, and so are failed members that another node
- * still counts on. Every second probe goes to the next member on a ring.
+ * - `direct`: A ping was sent.
+ * - `indirect`: The ping timed out. Up to k relays ping the member, and a ping over a stream is tried. A late ack still
+ *   counts.
+ * - `answered`: A response arrived, or a link saw traffic from the member.
+ *
+ * If the period ends without a response, the member is accused, or only suspected privately if this node received
+ * nothing at all. Results also adjust `LocalHealth`, which scales the period and the timeout.
+ *
+ * Additions to the paper: suspects are probed before their turn, and so are failed members that another node still
+ * considers alive. Every second probe goes to this node's successor on a ring.
  */
 export class Prober {
   readonly #parts: SwimParts;
@@ -48,10 +57,12 @@ export class Prober {
   readonly #outbox: Outbox;
   readonly #order: ProbeOrder;
   readonly #ring: Ring;
+  /** True if the last regular probe went to the ring successor. Alternates with the random order. */
   #isRingTurn = false;
   readonly #trips = new RoundTrips();
   readonly #picked: number[] = [];
   readonly #drawSeq: () => number;
+  /** The probe of the current period. `undefined` if it has failed or there was no target. */
   #probe: Probe | undefined;
   #nextProbeAt: MonotonicMs;
 
@@ -88,7 +99,7 @@ export class Prober {
     if (now >= this.#nextProbeAt) this.#startNext(now, out);
   }
 
-  /** Takes an answer. Returns true if it was for this probe. */
+  /** Handles an ack. Returns true if it belongs to the current probe. */
   acked(now: MonotonicMs, seq: number): boolean {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
@@ -103,23 +114,26 @@ export class Prober {
     return true;
   }
 
-  /** Notes that the member was heard in another way. What came before the probe began does not answer it. */
+  /**
+   * Counts other traffic from the member, seen at `at`, as a response. Traffic from before the probe began does not
+   * count.
+   */
   heard(slot: number, at: number): void {
     if (this.#probe?.slot === slot && at >= this.#probe.startedAt) this.#probe.phase = 'answered';
   }
 
-  /** Starts the next probe at once, because a member needs a look. */
+  /** Starts the next probe at the next tick, unless one is waiting for a response. */
   hurry(now: MonotonicMs): void {
     const isBusy = this.#probe !== undefined && this.#probe.phase !== 'answered';
     if (!isBusy && this.#nextProbeAt > now) this.#nextProbeAt = now;
   }
 
-  /** Takes a nack: the relay got no answer from the member, but this node's way to the relay works. */
+  /** Handles a nack: the relay got no response from the member, but this node's path to the relay works. */
   nacked(seq: number): void {
     if (this.#probe?.seq === seq) this.#probe.nacks += 1;
   }
 
-  /** Takes the answer that another node is at the address. Returns true if the question was for this probe. */
+  /** Handles a `gone` response (another node is at the address). Returns true if it belongs to the current probe. */
   gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
@@ -127,15 +141,15 @@ export class Prober {
     probe.phase = 'answered';
     const { table, counts } = this.#parts;
     counts['address-taken'] += 1;
-    // The process at the address is another one. That is as good as a refused connection, unless the table already
-    // has the new process too.
+    // Another process at the address is as strong evidence as a refused connection, unless the table already has the
+    // member's new generation.
     if (table.isLive(probe.slot) && table.lifeOf(probe.slot).epoch === probe.epoch) {
       this.#facts.accuse(now, probe.slot, true, out);
     }
     return true;
   }
 
-  /** Extends all deadlines by a stall of the event loop, during which nothing could be heard. */
+  /** Extends all deadlines by the length of an event loop stall, during which nothing could be received. */
   slip(byMs: number): void {
     const probe = this.#probe;
     this.#nextProbeAt = after(this.#nextProbeAt, byMs);
@@ -194,7 +208,8 @@ export class Prober {
     const own = this.#ownSlot();
     const isRelay = (slot: number): boolean => slot !== own && slot !== probe.slot && table.isAlive(slot);
     const { indirectProbes, suspectIndirectProbes } = options;
-    // The node that suspected it has asked others already. One more way is enough to confirm or deny.
+    // The node that raised the suspicion has already probed indirectly. One more path is enough to confirm or refute
+    // it.
     const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
     const wanted = { capacity: table.capacity, count };
     pickSlots(random, wanted, isRelay, this.#picked);
@@ -217,8 +232,8 @@ export class Prober {
     counts['probe-failed'] += 1;
     const missed = Math.max(0, probe.nacksDue - probe.nacks);
     counts['nack-missed'] += missed;
-    // If all nacks came, this node's own network works, so the failure is the member's. The paper lowers our health
-    // all the same.
+    // If all nacks arrived, this node's own network works, so the member is to blame. The paper lowers local health in
+    // that case too.
     if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
     if (missed > 0) health.change(1);
     const isSameLife = table.findStatus(probe.slot) !== undefined && table.lifeOf(probe.slot).epoch === probe.epoch;

@@ -17,7 +17,6 @@ import type { Relay } from './relay.js';
 import type { Spread } from './spread.js';
 import type { TableDigests } from './table-digests.js';
 
-/** The parts that messages go to. */
 export interface ReceiverDeps {
   readonly parts: SwimParts;
   readonly facts: Facts;
@@ -33,9 +32,20 @@ export interface ReceiverDeps {
   readonly spread: Spread;
 }
 
-/** Reads datagrams and passes each part on. Unreadable input is dropped and counted. */
+/**
+ * Entry point for every datagram of the SWIM state machine, called by `SwimMachine.receive`. It decrypts the datagram,
+ * checks its label, version and sender, and dispatches each message to the component that handles it. It also responds
+ * to pings.
+ *
+ * While the node is joining, only `ack`, `gone`, `join` and `welcome` are handled. The pings of all components share
+ * one series of sequence numbers, so an `ack` or `gone` is offered to each component in turn. Any accepted datagram
+ * shows that this node's network works, and ends its private suspicions.
+ *
+ * Invariants: bad input is dropped and counted, and never throws. Without a cluster key, `sync` and metadata responses
+ * are limited by the length of the request (`amplificationMax`).
+ */
 export class Receiver {
-  /** Says whether the datagrams of a sender are dropped. */
+  /** Optional filter: datagrams are dropped if it returns true for their sender. */
   isIgnored: ((sender: NodeId) => boolean) | undefined;
   readonly #deps: ReceiverDeps;
   readonly #reader: PacketReader;
@@ -75,14 +85,14 @@ export class Receiver {
     if (opening !== 'ok') {
       counts[`drop-${opening}`] += 1;
       tellForeign(from, opening, bytes, out);
-      // The notice is shorter than anything it may answer.
+      // The notice must be shorter than the datagram that causes it, to prevent amplification.
       if (opening === 'version' && bytes.length > noticeBytes) outbox.versionNotice(from, out);
       return;
     }
     const head = this.#reader.head;
     if (!this.#admits(head)) return;
     this.#hear(now, out);
-    // A node that asks can read the version that it uses.
+    // An unknown sender can certainly read the version that it uses itself.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
     this.#readParts(now, { address: from, head, answerBytesMax }, out);
   }
@@ -105,7 +115,7 @@ export class Receiver {
     if (slot >= 0) outbox.sendAlive(slot, out);
   }
 
-  /** Counts a datagram whose sender is not listened to. */
+  /** Returns false, and counts the drop, if the sender is this node itself or is ignored. */
   #admits(head: PacketHead): boolean {
     const { counts, self } = this.#deps.parts;
     if (head.name === self.life.name && head.epoch === self.life.epoch) counts['drop-own'] += 1;
@@ -119,7 +129,7 @@ export class Receiver {
     const { options, contactCheck, table, suspicions } = parts;
     const silentMs = contactCheck.heard(now, options.probePeriodMs);
     privateSuspicions.endAll(out);
-    // Other members were not silent while this node could not hear.
+    // Time in which this node received nothing must not count against the suspects.
     if (silentMs > 0 && options.holdWhenDeaf && table.liveCount >= deafMembersMin) {
       suspicions.extendBySilence(now, silentMs);
     }
@@ -131,7 +141,7 @@ export class Receiver {
     else if (message.kind === 'gone') this.#gone(now, message.seq, out);
     else if (message.kind === 'join') joiner.asked(sender.address, message, out);
     else if (message.kind === 'welcome') joiner.welcomed(now, sender, message, out);
-    // A node that is not up yet ignores the rest.
+    // A node that is not up yet ignores all other messages.
     else if (message.kind !== 'pad' && joiner.isRunning) this.#dispatchUp(now, sender, message, out);
   }
 
@@ -177,7 +187,7 @@ export class Receiver {
     const { seq } = ping;
     if (ping.name !== name || ping.epoch !== epoch) {
       const alive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
-      // Includes who is here now. If that node replaced the one that was asked for, the sender learns it at once.
+      // Add this node's `alive`. If it has replaced the node that was pinged, the sender learns that immediately.
       outbox.toAddress(sender.address, sender.slot, [{ kind: 'gone', seq, name, epoch }, alive], out);
       return;
     }
@@ -186,7 +196,10 @@ export class Receiver {
     outbox.toAddress(sender.address, sender.slot, [ack, ...this.#successorOf(sender)], out);
   }
 
-  /** The life that replaced the sender. No other node would tell the sender, because none counts on it any more. */
+  /**
+   * The `alive` record of the generation that has replaced the sender, if any. The sender would not learn of it
+   * otherwise, because no node gossips to it any more.
+   */
   #successorOf(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
     const slot = sender.slot >= 0 ? -1 : table.findSlot(sender.head.name);
@@ -218,7 +231,7 @@ interface Sender extends SyncPeer {
   readonly head: PacketHead;
 }
 
-/** The slot of a known sender in its current life, or -1. */
+/** The sender's slot, or -1 if its name is unknown or the table has another epoch for it. */
 function findSender(table: SwimParts['table'], head: PacketHead): number {
   const slot = table.findSlot(head.name);
   return slot >= 0 && table.lifeOf(slot).epoch === head.epoch ? slot : -1;
@@ -228,7 +241,7 @@ function isAccusationOf({ name, epoch }: NodeId, message: SwimMessage): boolean 
   return (message.kind === 'suspect' || message.kind === 'failed') && message.name === name && message.epoch === epoch;
 }
 
-/** Reports a node with another label or key, from the reason why its datagram was dropped. */
+/** Notifies the driver if the reason for a drop shows that the sender is a node with another label or key. */
 function tellForeign(from: string, drop: string, bytes: Uint8Array, out: SwimEffects): void {
   const reason = foreignReasons.get(drop);
   if (reason !== undefined && isFromNode(bytes)) out.refused(from, reason);
@@ -242,11 +255,12 @@ const foreignReasons: ReadonlyMap<string, ForeignReason> = new Map([
 ]);
 
 const noRecords: readonly RecordMessage[] = [];
+/** Length of a version notice. */
 const noticeBytes = 7;
 /**
- * In clear text, an answer is at most this many times as long as the question. QUIC (RFC 9000, section 8.1) uses 3;
- * here the final part counts too.
+ * Without encryption, a response is at most this many times as long as the request. QUIC (RFC 9000, section 8.1) uses
+ * 3; here the final part counts too.
  */
 const amplificationMax = 4;
-/** Longer delays are reported as this. The field is for people. */
+/** Cap on the reported lag. The value is only informational. */
 const lagMsMax = 3_600_000;

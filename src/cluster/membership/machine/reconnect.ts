@@ -5,10 +5,9 @@ import { jitterMs } from '../../../base/random.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**
- * Decides when to try which lost member again. Partitions only heal if some node tries, however long ago the members
- * were lost. The whole cluster tries about once per `reconnectPeriodMs` (a third as often after a long time), and
- * each node does its share. Addresses are kept longer than tombstones; the oldest are dropped when there are too
- * many.
+ * Schedules attempts to contact failed members. A partition heals only if some node keeps trying, however long ago the
+ * members were lost. The whole cluster makes about one attempt per `reconnectPeriodMs` (a third as many after a long
+ * time), and each node does its share. Addresses outlive tombstones; the oldest are dropped when there are too many.
  */
 export class Reconnect {
   readonly #parts: SwimParts;
@@ -27,14 +26,14 @@ export class Reconnect {
     return this.#lost.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
   }
 
-  /** Notes that a member failed. Its address may answer again one day. */
+  /** Records the address of a failed member, to try it later. */
   lost(now: MonotonicMs, address: string): void {
     this.#lost.delete(address);
     if (this.#lost.size === 0) this.#nextAt = after(now, this.#waitMs(0));
     this.#lost.set(address, now);
   }
 
-  /** Notes that a node is at this address again, or that it left for good. */
+  /** Stops trying an address, because a member is there again or has left on purpose. */
   found(address: string): void {
     this.#lost.delete(address);
   }
@@ -66,6 +65,8 @@ export class Reconnect {
 
 /** After this time a lost member is tried a third as often. */
 const decayMs = 600_000;
-/** A node that is alone tries only every few periods. */
+/**
+ * Minimum interval between this node's attempts, in reconnect periods. It applies when the node is alone or nearly so.
+ */
 const leastPeriods = 3;
 const longestMs = 300_000;

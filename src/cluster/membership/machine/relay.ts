@@ -4,7 +4,7 @@ import type { AskMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** A ping that this node sent for another one. */
+/** A ping that this node sent on behalf of another node. */
 interface RelayedPing {
   readonly asker: string;
   readonly askerSlot: number;
@@ -15,8 +15,8 @@ interface RelayedPing {
 }
 
 /**
- * Sends pings for other nodes (SWIM's ping-req) and reports if no answer came in the given time. An answer after that
- * report still counts.
+ * The relay's side of an indirect probe (SWIM's ping-req). It pings the target for another node, and forwards the ack,
+ * or sends a nack if none arrives in the requested time. An ack that arrives after the nack is still forwarded.
  */
 export class Relay {
   readonly #parts: SwimParts;
@@ -38,8 +38,8 @@ export class Relay {
   }
 
   /**
-   * Takes a request. `asker` is where it came from. Requests of unknown senders are dropped, since they could make
-   * this node ping any address.
+   * Handles a ping-req from `asker`. Requests of unknown senders are dropped, since they could make this node ping any
+   * address.
    */
   ask(
     now: MonotonicMs,
@@ -69,13 +69,13 @@ export class Relay {
     const known = table.findSlot(ask.name);
     const slot = known >= 0 && table.lifeOf(known).epoch === ask.epoch ? known : -1;
     const ping = { kind: 'ping', seq, name: ask.name, epoch: ask.epoch } as const;
-    // If this life is unknown here, the ping goes to the address in the table, never to the one in the request.
+    // Even if the epoch differs, the ping goes to the address in the table, never to the one in the request.
     if (slot >= 0) this.#outbox.toMember(slot, [ping], out);
     else if (known >= 0) this.#outbox.toAddress(table.lifeOf(known).address, known, [ping], out);
     else counts['drop-stranger'] += 1;
   }
 
-  /** Passes an answer on. Returns true if the ping was sent for another node. */
+  /** Forwards an ack to the requester. Returns true if it belongs to a relayed ping. */
   acked(seq: number, out: SwimEffects): boolean {
     const relayed = this.#pings.get(seq);
     if (relayed === undefined) return false;
@@ -87,7 +87,10 @@ export class Relay {
     return true;
   }
 
-  /** Another node is at the address. The asker gets no answer and decides by the others. */
+  /**
+   * Handles a `gone` response (another node is at the address). The requester gets no response and relies on its other
+   * probes.
+   */
   gone(seq: number): boolean {
     return this.#pings.delete(seq);
   }
@@ -109,13 +112,16 @@ export class Relay {
     }
   }
 
-  /** The asker's slot, or -1 if it was removed meanwhile. */
+  /** The requester's slot, or -1 if it has been removed from the table meanwhile. */
   #slotOf(relayed: RelayedPing): number {
     return this.#parts.table.findStatus(relayed.askerSlot) === undefined ? -1 : relayed.askerSlot;
   }
 }
 
-/** Pings for others in progress. A node with more requests is being flooded, and its nacks would be too late anyway. */
+/**
+ * Maximum number of relayed pings in progress. A node with more requests is being flooded, and its nacks would be too
+ * late anyway.
+ */
 const pingsMax = 256;
-/** No probe period is longer. */
+/** Cap on the nack delay that a requester may choose. */
 const nackMsMax = 60_000;

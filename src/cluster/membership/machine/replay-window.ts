@@ -27,8 +27,9 @@ export class ReplayWindow {
 }
 
 /**
- * A sender's numbers go to all members in turn, so a delayed datagram may be far behind. At 400 datagrams per second,
- * the most that one node sends, this is more than a second. It costs 64 bytes per sender.
+ * Size of the window. A sender uses one series of numbers for all members, so a delayed datagram may be far behind. At
+ * 400 datagrams per second, the maximum that one node sends, the window covers more than a second. It costs 64 bytes
+ * per sender.
  */
 const windowMax = 512;
 

@@ -8,6 +8,7 @@ import type { MemberTable } from './member-table.js';
 export class Ring {
   readonly #table: MemberTable;
   #follower = -1;
+  /** Hash of the member table when `#follower` was computed. */
   #hash = -1;
 
   constructor(table: MemberTable) {

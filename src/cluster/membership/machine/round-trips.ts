@@ -10,7 +10,7 @@ export class RoundTrips {
   }
 
   /**
-   * 1.5 times the 99th percentile, so that one ping in a hundred does not need help, limited by `lowestMs` and
+   * Returns 1.5 times the 99th percentile, so that hardly any ping needs an indirect probe, clamped to `lowestMs` and
    * `highestMs`. Returns `highestMs` until there are enough samples.
    */
   timeoutMs(lowestMs: number, highestMs: number): number {

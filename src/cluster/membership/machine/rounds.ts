@@ -23,7 +23,7 @@ export class GossipRounds {
     return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshAt : this.#lateAt;
   }
 
-  /** Notes that a round takes place now. Missed rounds are dropped. */
+  /** Records that a round starts now. Missed rounds are skipped. */
   roundStarted(now: MonotonicMs): void {
     const { gossipPeriodMs, probePeriodMs } = this.#parts.options;
     const next = after(this.#freshAt, gossipPeriodMs);

@@ -12,17 +12,19 @@ import type { SwimParts } from './swim-parts.js';
 import { ReplayWindow } from './replay-window.js';
 
 /**
- * Messages of users. A spread message is passed on like updates about members, in the space that such updates leave free.
- * Each origin numbers its messages; a window over the numbers lets each through once. An origin that was silent for a
- * while is forgotten, since no copies of its messages are on their way any more. When too many origins are
- * remembered, messages of new ones are dropped.
+ * Sends and receives application messages over gossip. A `spread` message is forwarded like a membership update, in the
+ * space that those updates leave free. Each origin numbers its messages, and a replay window filters out duplicates.
+ * When the table of origins is full, those that have been silent for `originMs` are evicted. If there are none,
+ * messages of new origins are dropped.
  */
 export class Spread {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #heard: (message: GossipMessage) => void;
   readonly #origins = new Map<string, { readonly window: ReplayWindow; heardAt: MonotonicMs }>();
+  /** Number of the last message that this node originated. */
   #number = 0;
+  /** Last key used in the dissemination queue. Each message gets its own, so that none replaces another. */
   #subject = 0;
 
   constructor(parts: SwimParts, outbox: Outbox, heard: (message: GossipMessage) => void) {
@@ -31,7 +33,7 @@ export class Spread {
     this.#heard = heard;
   }
 
-  /** Sends a message to all members. Throws `too-large`, or `overloaded` if too many wait. */
+  /** Queues a message for all members. Throws `too-large`, or `overloaded` if the queue is full. */
   spread(topic: string, bytes: Uint8Array): void {
     checkSize(topic, bytes);
     const { spreads, self } = this.#parts;
@@ -41,7 +43,10 @@ export class Spread {
     this.#tell({ kind: 'spread', name, epoch, number: this.#number, topic, bytes });
   }
 
-  /** Sends a message to one member, in one datagram that may be lost. Returns false if that life is unknown. */
+  /**
+   * Sends a message to one member, in one datagram that may be lost. Returns false if no live member has that name and
+   * epoch.
+   */
   send(to: NodeId, message: { readonly topic: string; readonly bytes: Uint8Array }, out: SwimEffects): boolean {
     const { topic, bytes } = message;
     checkSize(topic, bytes);
@@ -52,7 +57,7 @@ export class Spread {
     return true;
   }
 
-  /** Takes a spread message and passes it on. */
+  /** Delivers a `spread` message and queues it for forwarding, unless it is a duplicate. */
   receive(now: MonotonicMs, message: SpreadMessage): void {
     const { counts, self, spreads } = this.#parts;
     const { name, epoch, number, topic, bytes } = message;
@@ -70,7 +75,7 @@ export class Spread {
     this.#heard({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });
   }
 
-  /** Takes a message for this node alone. Unknown senders are ignored. */
+  /** Delivers a `direct` message. Messages of unknown senders are dropped. */
   receiveDirect(from: { readonly slot: number; readonly head: NodeId }, message: DirectMessage): void {
     if (from.slot < 0) {
       this.#parts.counts['drop-stranger'] += 1;
@@ -98,11 +103,17 @@ export class Spread {
   }
 }
 
-/** Own messages that may wait: enough for a burst. The bus is for streams of messages. */
+/**
+ * Queue length at which this node's own messages are rejected. It is enough for a burst; sustained traffic belongs on
+ * the bus.
+ */
 const spreadsMax = 64;
-/** Origins that are remembered, 150 bytes each. */
+/** Maximum number of origins that are remembered, at 150 bytes each. */
 const originsMax = 4096;
-/** A message is passed on for seconds. After a minute no copy is on its way. */
+/**
+ * Silence after which an origin may be evicted. A message is forwarded for seconds, so no duplicate is in flight after
+ * a minute.
+ */
 const originMs = 60_000;
 
 function checkSize(topic: string, bytes: Uint8Array): void {

@@ -10,7 +10,8 @@ interface Schedule {
 }
 
 /**
- * Decides when a suspect is told of its suspicion again, so that a few lost datagrams do not remove a live member.
+ * Schedules repeated notices to a suspect about its suspicion, so that a few lost datagrams do not remove a live
+ * member.
  *
  * Gossip and probes are not enough in a partition: most transmissions of a refutation go to unreachable members, and
  * failed probes lower local health until a probe period is longer than a suspicion.
@@ -55,10 +56,19 @@ export class SuspectNotices {
   }
 }
 
-/** With 20 % loss in each direction, ten round trips all fail in 4 of 100,000 cases. */
+/** Notices per suspicion. With 20 % loss in each direction, ten round trips all fail in 4 of 100,000 cases. */
 const noticesMax = 10;
-/** Shares of the shortest suspicion. Gossip refutes most before the first notice, and the last leaves time for a response. */
+/**
+ * Delay of the first notice, as a fraction of the minimum suspicion timeout. Gossip refutes most suspicions before
+ * then.
+ */
 const firstShare = 0.4;
+/**
+ * Interval between notices, as a fraction of the minimum suspicion timeout. The last one leaves time for a response.
+ */
 const intervalShare = 0.05;
-/** Limits the traffic when many members fall silent together. Further suspects get notices only if they are accused again. */
+/**
+ * Maximum number of suspects that are notified concurrently. It limits the traffic when many members fail together.
+ * Further suspects get notices only if they are accused again.
+ */
 const schedulesMax = 32;

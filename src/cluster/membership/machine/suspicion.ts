@@ -1,7 +1,7 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimOptions } from './swim-options.js';
 
-/** Length of a suspicion: `maxMs` with a single accuser, `minMs` after `confirmations` further ones. */
+/** Timeout of a suspicion: `maxMs` with a single accuser, down to `minMs` after `confirmations` further accusers. */
 export interface SuspicionTimes {
   readonly minMs: number;
   readonly maxMs: number;
@@ -21,44 +21,54 @@ export function suspicionTimes(options: SwimOptions, members: number): Suspicion
   return { minMs, maxMs: minMs * options.suspicionBeta, confirmations };
 }
 
-/** Total length after `confirmed` further accusers. */
+/** Timeout of a suspicion, from its start, after `confirmed` further accusers. */
 export function suspicionMs(times: SuspicionTimes, confirmed: number): number {
   if (times.confirmations < 1) return times.minMs;
   const share = Math.log(confirmed + 1) / Math.log(times.confirmations + 1);
   return Math.max(times.minMs, Math.floor(times.maxMs - (times.maxMs - times.minMs) * share));
 }
 
-/** One suspected member. */
+/** An open suspicion of one member. */
 export interface Suspicion {
   readonly slot: number;
   readonly incarnation: number;
   times: SuspicionTimes;
+  /** Start of the suspicion. Stalls and extensions move it forward together with `dueAt`. */
   startedAt: MonotonicMs;
   dueAt: MonotonicMs;
-  /** Names, including the first accuser. At most one more than the required confirmations. */
+  /** Names of the accusers, including the first. At most one more than the required confirmations. */
   readonly accusers: string[];
-  /** Members that saw its machine refuse a connection, at most two. */
+  /** Names of the members that saw the suspect's machine refuse a connection, at most two. */
   readonly refusers: string[];
-  /** Refusers that shorten the suspicion: two, or one if there is no other member. */
+  /** Number of refusers that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
   readonly refusersNeeded: number;
-  /** A member that has removed the suspect already. */
+  /** Name of a member that has already declared the suspect failed. */
   remover: string | undefined;
   /** True if this node's own probe failed too. */
   own: boolean;
-  /** True if other nodes were not told: see `PrivateSuspicions`. */
+  /** True if the suspicion has not been gossiped. See `PrivateSuspicions`. */
   isPrivate: boolean;
-  /** Limit for all extensions together. A node that never hears anything must decide by what it sees. */
+  /** Limit for all extensions together, so that a node that never receives anything still reaches a verdict. */
   extendableMs: number;
-  /** Extensions because this node heard nothing: all of them, and the last one. */
+  /** Sum of the extensions for periods in which this node received nothing. */
   extendedMs: number;
+  /** Length of the latest extension. */
   lastExtendedMs: number;
 }
 
-/** All suspicions of this node, each with its deadline. */
+/**
+ * The open suspicions of this node, at most one per slot, and their deadlines. This class only keeps time: `Facts`
+ * opens and closes suspicions, and removes a member when `takeDue` returns its suspicion.
+ *
+ * A deadline moves earlier when further members confirm the suspicion, when connections to the suspect are refused, or
+ * when another node has declared it failed. It moves later only for time in which this node could not have received a
+ * refutation: a stall of its event loop, or a period without any datagram. Extensions for such silence are limited by
+ * `extendableMs`.
+ */
 export class Suspicions {
   readonly #options: SwimOptions;
   readonly #open = new Map<number, Suspicion>();
-  /** Not later than the earliest deadline. Exact after `takeDue`. */
+  /** Lower bound of the earliest deadline. Exact after `takeDue`. */
   #nextAt = Number.POSITIVE_INFINITY;
 
   constructor(options: SwimOptions) {
@@ -78,7 +88,7 @@ export class Suspicions {
     return this.#open.get(slot);
   }
 
-  /** Starts a suspicion. A patient one has the maximum length, but confirmations shorten it to `patientMaxMs`. */
+  /** Starts a suspicion. `isPatient` raises its minimum timeout to the maximum, but not above `patientMaxMs`. */
   start(
     now: MonotonicMs,
     subject: { readonly slot: number; readonly incarnation: number },
@@ -117,15 +127,16 @@ export class Suspicions {
   }
 
   /**
-   * Lets the verdict of another member count as the second refusal beside that of this node. The refusal of that member may never arrive: it goes to
-   * only some members, which may be dead too, and then the verdict replaces it.
+   * If this node saw a refused connection, counts another member's `failed` verdict as the second refusal. That
+   * member's own report of a refusal may never arrive: it goes to only some members, which may be dead too, and is then
+   * replaced by the verdict in its gossip queue.
    */
   countRemover(suspicion: Suspicion, self: string): void {
     const { remover, refusers } = suspicion;
     if (remover !== undefined && refusers.includes(self)) this.confirm(suspicion, remover, true);
   }
 
-  /** Shortens a suspicion to its minimum, because another node has waited already. */
+  /** Shortens a suspicion to its minimum timeout, because another node's suspicion has already expired. */
   shorten(suspicion: Suspicion): void {
     const dueAt = after(suspicion.startedAt, suspicion.times.minMs);
     if (dueAt < suspicion.dueAt) this.#moveTo(suspicion, dueAt);
@@ -144,7 +155,7 @@ export class Suspicions {
     this.#open.delete(slot);
   }
 
-  /** The suspicions whose time is over. They stay open until `close` or `putOff`. */
+  /** Returns the expired suspicions. They stay open, and the caller must pass each to `close` or `delay`. */
   takeDue(now: MonotonicMs): readonly Suspicion[] {
     if (now < this.nextAt) return noSuspicions;
     const due: Suspicion[] = [];
@@ -161,7 +172,7 @@ export class Suspicions {
     this.#moveTo(suspicion, until);
   }
 
-  /** Extends all suspicions by a time in which this node heard nothing, within the limit of each. */
+  /** Extends all suspicions by a period in which this node received nothing, within the limit of each. */
   extendBySilence(now: MonotonicMs, silentMs: number): void {
     for (const suspicion of this.#open.values()) {
       const leftMs = suspicion.extendableMs - suspicion.extendedMs;
@@ -174,8 +185,8 @@ export class Suspicions {
   }
 
   /**
-   * Extends all suspicions by a stall of this node's event loop. `isExtended` subtracts what `extendBySilence` already added
-   * for that time.
+   * Extends all suspicions by a stall of this node's event loop. If `isExtended`, subtracts what `extendBySilence` has
+   * already added for that period.
    */
   slip(byMs: number, isExtended = false): void {
     for (const suspicion of this.#open.values()) {
@@ -213,7 +224,7 @@ function postpone(suspicion: Suspicion, byMs: number): void {
 
 const noSuspicions: readonly Suspicion[] = [];
 /**
- * Times the minimum length. That gives 34 s with the defaults, a little more than the longest block in Lifeguard's
- * experiments.
+ * Limit for the extensions of a suspicion, as a multiple of its minimum timeout. That gives 34 s with the defaults, a
+ * little more than the longest block in Lifeguard's experiments.
  */
 const extensionMax = 8;

@@ -31,27 +31,30 @@ import { Suspicions } from './suspicion.js';
 import { TableDigests } from './table-digests.js';
 import { SwimView } from './view.js';
 
-/** What a state machine is made of. */
+/** Configuration and injected dependencies of a `SwimMachine`. */
 export interface SwimSetup {
   readonly options: SwimOptions;
   readonly identity: SwimIdentity;
   readonly random: Random;
-  /** Shared by the nodes of a simulation in one process. @defaultValue a new one */
+  /** Storage of member names and generations, which the nodes of a simulation can share. @defaultValue a new one */
   readonly catalogue?: MemberCatalogue;
   /**
    * Members known from the start, including this node as `identity` describes it, in the same catalogue. For
    * simulations of a settled cluster.
    */
   readonly known?: MemberTable;
-  /** Encrypts and decrypts datagrams. Without it they are sent in clear text. */
+  /** Encrypts and decrypts datagrams. If undefined, they are sent unencrypted. */
   readonly datagramSeal?: DatagramSeal;
-  /** Says whether the host name in `address` has the IP address of `origin`. Without it, addresses are compared as texts. */
+  /**
+   * Returns true if the host name in `address` resolves to the IP address of `origin`. If undefined, addresses are
+   * compared as strings.
+   */
   readonly leadsTo?: ((address: string, origin: string) => boolean) | undefined;
-  /** Takes messages of users. MUST NOT call the state machine. Without it messages are only passed on. */
+  /** Receives application messages. MUST NOT call the state machine. If undefined, messages are only forwarded. */
   readonly heard?: (message: GossipMessage) => void;
 }
 
-/** The connected parts of one state machine. */
+/** The components of one SWIM state machine. */
 export interface SwimEngine {
   readonly parts: SwimParts;
   readonly outbox: Outbox;
@@ -70,7 +73,7 @@ export interface SwimEngine {
   readonly spread: Spread;
 }
 
-/** Creates the parts and connects them. */
+/** Creates the components and wires them together. */
 export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const parts = buildParts(now, setup);
   let seq = setup.random.below(0x1000_0000);
@@ -169,9 +172,9 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
 }
 
 /**
- * In the second round a node reaches the members that did not fit into the first. In a small cluster everyone knows
- * by then.
+ * Minimum number of rounds for which an update is fresh. In the second round a node reaches the members that did not
+ * fit into the first. In a small cluster all members have the update by then.
  */
 const freshRounds = 2;
-/** Users' messages that wait to be passed on. 256 of the largest are sent within seconds and take 150 KiB. */
+/** Capacity of the queue of application messages. 256 of the largest are sent within seconds and take 150 KiB. */
 const spreadsMax = 256;

@@ -1,10 +1,10 @@
 import { ClusterError } from '../../../base/errors.js';
 
-/** The label of a node that was given none. */
+/** The cluster label if none is configured. */
 export const defaultLabel = 'scalebus';
 
 /**
- * All numbers of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others. Each
+ * All parameters of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others. Each
  * addition of Lifeguard (Dadgar, Phillips, Currey, 2018) and of ours has a switch, so that the configurations of the
  * papers can be measured.
  */
@@ -15,8 +15,8 @@ export interface SwimOptions {
    */
   readonly probePeriodMs: number;
   /**
-   * Longest wait for a direct answer before other members are asked. The adaptive timeout never exceeds it. A lower
-   * value asks others more often, a higher one leaves them less time. At most half a period, so that a nack still
+   * Longest wait for a direct ack before indirect probes begin. The adaptive timeout never exceeds it. A lower value
+   * causes more indirect probes, a higher one leaves them less time. At most half a period, so that a nack still
    * arrives in time (see `nackShare`).
    * @defaultValue 500
    */
@@ -30,23 +30,25 @@ export interface SwimOptions {
    */
   readonly adaptiveTimeout: boolean;
   /**
-   * Members that are asked to ping a silent member for this node. Each one costs more messages per missed ping.
+   * Number of relays that ping a silent member for this node. Each one costs more messages per missed ping.
    * @defaultValue 3 (SWIM's k)
    */
   readonly indirectProbes: number;
   /**
-   * The same for a member that is already suspect: the node that suspected it has already asked `indirectProbes`
-   * members. Never more than `indirectProbes`. A higher value costs three more messages for each of about
-   * `dogpileNodes` probes; 0 leaves only the direct way to confirm a suspicion.
+   * Number of relays for a member that is already suspect, since its first accuser has already used `indirectProbes`
+   * relays. Never more than `indirectProbes`. A higher value costs three more messages for each of about `dogpileNodes`
+   * probes; 0 leaves only the direct ping to confirm a suspicion.
    * @defaultValue 1
    */
   readonly suspectIndirectProbes: number;
   /**
-   * When a relay reports that it got no answer, as a share of the ping timeout.
+   * Delay after which a relay without a response sends a nack, as a fraction of the ping timeout.
    * @defaultValue 0.8 (Lifeguard, section IV-A)
    */
   readonly nackShare: number;
-  /** Also asks over a stream when datagrams get no answer. Costs one connection per missed ping. @defaultValue true */
+  /**
+   * Also pings over a stream when a datagram gets no response. Costs one connection per missed ping. @defaultValue true
+   */
   readonly streamPing: boolean;
 
   /**
@@ -81,8 +83,8 @@ export interface SwimOptions {
   /** Multiplies probe period and timeout by the local health score plus one (LHA-Probe). @defaultValue true */
   readonly healthScalesProbes: boolean;
   /**
-   * Also keeps the longer period after a probe that was answered (the paper's rule). False returns to the normal
-   * period after an answer, so that a node recovers one step per period.
+   * Also keeps the longer period after an acknowledged probe (the paper's rule). False returns to the normal period
+   * after an ack, so that a node recovers one step per period.
    * @defaultValue false
    */
   readonly healthScalesAnswered: boolean;
@@ -93,7 +95,7 @@ export interface SwimOptions {
    */
   readonly healthTrustsNacks: boolean;
   /**
-   * Tells a member that it is suspected or considered failed, with any message to it (Lifeguard's buddy system).
+   * Notifies a member that it is suspected or considered failed, with any message to it (Lifeguard's buddy system).
    * @defaultValue true
    */
   readonly buddy: boolean;
@@ -104,36 +106,39 @@ export interface SwimOptions {
    */
   readonly ringProbes: boolean;
   /**
-   * Probes a newly suspected member next instead of waiting for its turn. Before the verdict, the member is also told
-   * of the suspicion repeatedly (with `buddy`), and sends its refutation directly to whoever told it.
+   * Probes a newly suspected member next instead of waiting for its turn. Before the verdict, the member is also
+   * notified of the suspicion repeatedly (with `buddy`), and sends its refutation directly to the notifying node.
    * @defaultValue true
    */
   readonly dogpile: boolean;
-  /** Expected number of nodes that do so. More of them bring no further confirmations. @defaultValue 16 */
+  /**
+   * Expected number of nodes that probe a new suspect early (`dogpile`). More bring no further confirmations. @defaultValue
+   * 16
+   */
   readonly dogpileNodes: number;
   /**
-   * Treats another node's word that a member failed as an accusation that needs confirmation. False believes it at
-   * once (SWIM).
+   * Treats another node's report that a member failed as an accusation that needs confirmation. False accepts it
+   * immediately (SWIM).
    * @defaultValue true
    */
   readonly confirmDeath: boolean;
   /**
-   * Before a restarted member replaces one that is still alive, asks at the given address whether the new life is
-   * there.
+   * Before a restarted member replaces one that is still alive, pings the new process at its address to verify the
+   * report.
    * @defaultValue true
    */
   readonly proveClaims: boolean;
   /** Uses the longest suspicion for ten minutes after a member returned from a wrong verdict. @defaultValue true */
   readonly patientAfterReturn: boolean;
   /**
-   * Limit for that suspicion, once others have confirmed it. A member that is away for longer is removed each time.
-   * Its data waits this long for another node to take over.
+   * Limit for the suspicion of `patientAfterReturn`, once others have confirmed it. A member that is away for longer is
+   * removed each time. Failover of its data waits this long.
    * @defaultValue 3600000: no limit
    */
   readonly patientMaxMs: number;
   /**
-   * Extends suspicions while nothing at all is heard from two or more peers: then this node's own network is at
-   * fault.
+   * Extends suspicions while nothing at all is received from two or more peers, because this node's own network is then
+   * the likely cause.
    * @defaultValue true
    */
   readonly holdWhenDeaf: boolean;
@@ -163,18 +168,20 @@ export interface SwimOptions {
    * @defaultValue 0.5
    */
   readonly freshShare: number;
-  /** Updates that wait. When the queue is full, the one sent most often is dropped first. @defaultValue 4096 */
+  /**
+   * Capacity of the queue of updates. When it is full, the update sent most often is dropped first. @defaultValue 4096
+   */
   readonly gossipQueueMax: number;
-  /** How long a failed member still gets gossip, so that it can object. @defaultValue 30000 */
+  /** How long a failed member still gets gossip, so that it can refute its failure. @defaultValue 30000 */
   readonly gossipToFailedMs: number;
 
   /** Compares member tables with each acknowledgement and requests what differs. @defaultValue true */
   readonly digestSync: boolean;
   /** Shortest time between two requests for differences, while they bring updates. @defaultValue 200 */
   readonly syncPeriodMs: number;
-  /** Datagrams that answer one such request. @defaultValue 8 */
+  /** Maximum number of datagrams in the response to one request for differences. @defaultValue 8 */
   readonly syncPacketsMax: number;
-  /** Datagrams per second that a node sends for such answers. @defaultValue 400 */
+  /** Maximum datagrams per second that a node sends in response to requests for differences. @defaultValue 400 */
   readonly syncPacketsPerSecond: number;
 
   /** How long a failed or left member is remembered, so that an old update does not bring it back. @defaultValue 3600000 */
@@ -189,7 +196,7 @@ export interface SwimOptions {
    */
   readonly membersMax: number;
   /**
-   * How long the previous address of this node's name may take to answer before it counts as silent.
+   * How long another node with this node's name may take to respond before it counts as silent.
    * @defaultValue 1000
    */
   readonly nameCheckMs: number;
@@ -272,7 +279,7 @@ type NumberOption = {
   [Name in keyof SwimOptions]: SwimOptions[Name] extends number ? Name : never;
 }[keyof SwimOptions];
 
-/** Option, lowest, highest. The highest value limits what one mistake can cost; no real setup comes near it. */
+/** Valid ranges as [option, min, max]. The maximum limits what one mistake can cost; no real setup comes near it. */
 const ranges: readonly (readonly [NumberOption, number, number])[] = [
   ['probePeriodMs', 10, 600_000],
   ['pingTimeoutMs', 1, 300_000],

@@ -13,15 +13,15 @@ import type { SwimOptions } from './swim-options.js';
 import type { SuspectNotices } from './suspect-notices.js';
 import type { Suspicions } from './suspicion.js';
 
-/** What the parts of one state machine share. Each part changes only its own state and reads the others here. */
+/** State that the components of one SWIM state machine share. */
 export interface SwimParts {
   readonly options: SwimOptions;
   readonly self: SelfState;
   readonly table: MemberTable;
   readonly random: Random;
-  /** Updates about members. */
+  /** Queue of membership updates to gossip. */
   readonly gossip: Dissemination;
-  /** Messages of users. They get the space in a datagram that updates about members leave free. */
+  /** Queue of application messages. They get the space in a datagram that membership updates leave free. */
   readonly spreads: Dissemination;
   readonly health: LocalHealth;
   readonly suspicions: Suspicions;
@@ -35,7 +35,7 @@ export interface SwimParts {
   readonly counts: SwimCounts;
   /** Encrypts and decrypts datagrams. `undefined` in a cluster without a key. */
   readonly datagramSeal: DatagramSeal | undefined;
-  /** Says whether a node that advertises `address`, which may have a host name, is at `origin`. */
+  /** Returns true if a node that advertises `address`, which may contain a host name, is at `origin`. */
   readonly isAt: (address: string, origin: string) => boolean;
 }
 
@@ -47,7 +47,7 @@ export class WorkQueue {
   readonly #probes: number[] = [];
   readonly #pulls = new Set<number>();
 
-  /** Asks for a probe of this member next. */
+  /** Queues a member to be probed before its turn. */
   wantProbe(slot: number): void {
     if (this.#probes.length < probesQueuedMax && !this.#probes.includes(slot)) this.#probes.push(slot);
   }
@@ -73,17 +73,19 @@ export class WorkQueue {
   }
 }
 
-/** Far more than a node can probe before their normal turn comes. */
+/** Capacity of the probe queue. It is far more than a node can probe before the members' normal turn comes. */
 const probesQueuedMax = 64;
 const metadataQueuedMax = 65_536;
 
 /**
- * Detects that this node hears nothing at all. If timers run on time and two probes in a row bring no datagram of any
- * kind from anyone, this node's own network is at fault, not its peers.
+ * Detects that this node is *deaf*: it receives nothing at all. If timers run on time and no datagram arrives from
+ * anyone during two probes in a row, the cause is this node's own network, not its peers.
  */
 export class ContactCheck {
   #heardAt: MonotonicMs;
+  /** Number of consecutive probes during which no datagram arrived. */
   #unansweredProbes = 0;
+  /** When `heard` last reported a silence, by which the caller extends the suspicions. */
   #compensatedAt: MonotonicMs;
 
   constructor(now: MonotonicMs) {
@@ -101,14 +103,14 @@ export class ContactCheck {
   }
 
   /**
-   * True if nothing came for so long that the fault is on this side. Normally an answer and a question arrive each
+   * True if nothing has arrived for so long that the cause is probably local. Normally an ack and a ping arrive in each
    * period.
    */
   isSilent(now: MonotonicMs, periodMs: number): boolean {
     return now - this.#heardAt > periodMs * silentPeriods;
   }
 
-  /** Notes a datagram. Returns how long this node heard nothing before it, or 0 if that was no longer than usual. */
+  /** Records a received datagram. Returns the length of the silence before it, or 0 if the gap was normal. */
   heard(now: MonotonicMs, periodMs: number): number {
     const silentMs = this.isSilent(now, periodMs) ? now - this.#heardAt : 0;
     this.#heardAt = now;
@@ -117,7 +119,7 @@ export class ContactCheck {
     return silentMs;
   }
 
-  /** Notes that a probe that began at `startedAt` ended without an answer. */
+  /** Records that a probe that began at `startedAt` ended without a response. */
   probeUnanswered(startedAt: MonotonicMs): void {
     if (this.#heardAt < startedAt) this.#unansweredProbes += 1;
   }
@@ -126,7 +128,7 @@ export class ContactCheck {
     return now - this.#heardAt;
   }
 
-  /** Notes a stall of the event loop. Returns true if `heard` already compensated for some of that time. */
+  /** Records a stall of the event loop. Returns true if `heard` already compensated for some of that time. */
   stalled(now: MonotonicMs, stallMs: number): boolean {
     this.#unansweredProbes = 0;
     return now - this.#compensatedAt < stallMs;
@@ -135,5 +137,8 @@ export class ContactCheck {
 
 const deafProbes = 2;
 const silentPeriods = 2;
-/** With fewer live members there is only one peer to hear, and its silence says nothing about this node's network. */
+/**
+ * Minimum number of live members for a node to consider itself deaf. The silence of a single peer says nothing about
+ * this node's network.
+ */
 export const deafMembersMin = 3;

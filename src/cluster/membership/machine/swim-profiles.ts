@@ -1,11 +1,20 @@
 import type { SwimOptions } from './swim-options.js';
 
-/** With the time to notice a silent member and to take its data over, this stays within 10 s. */
+/**
+ * Limit for the suspicion of a member that was recently removed by mistake. Together with detection and failover, it
+ * stays within 10 s.
+ */
 const patientMaxMs = 5500;
-/** In a larger cluster, a member that comes and goes costs more than data that waits for it. */
+/**
+ * Largest cluster that gets the `patientMaxMs` limit. In a larger one, a flapping member costs more than a delayed
+ * failover.
+ */
 const impatientNodesMax = 200;
 
-/** For nodes on one machine: faster gossip rounds and reconnects, since delays are short and traffic costs little. */
+/**
+ * Profile for nodes on one machine: faster gossip rounds and reconnects, since delays are short and traffic costs
+ * little.
+ */
 export function localSwim(): Partial<SwimOptions> {
   return {
     pingTimeoutMs: 200,
@@ -18,14 +27,16 @@ export function localSwim(): Partial<SwimOptions> {
 }
 
 /**
- * For one data centre with about `nodes` nodes. The traffic of a node does not grow with their number, and the length
- * of a suspicion follows the actual members; only sizes, and the patience with a member that has come back, are set here.
+ * Profile for one data centre with about `nodes` nodes. It sets only capacities and `patientMaxMs`, because a node's
+ * traffic does not grow with the cluster, and the suspicion timeout follows the actual member count.
  */
 export function lanSwim(nodes: number): Partial<SwimOptions> {
   return { ...sizesFor(nodes), ...(nodes <= impatientNodesMax ? { patientMaxMs } : {}) };
 }
 
-/** For several sites: longer periods, because round trips of 200 ms and bursts of lost packets are normal there. */
+/**
+ * Profile for several sites: longer periods, because round trips of 200 ms and bursts of lost packets are normal there.
+ */
 export function wanSwim(nodes: number): Partial<SwimOptions> {
   return {
     ...sizesFor(nodes),

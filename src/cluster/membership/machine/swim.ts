@@ -13,29 +13,40 @@ import { GossipOrder } from './gossip-order.js';
 import type { SwimView } from './view.js';
 
 /**
- * Membership of one node, as a pure state machine: SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar,
- * Phillips, Currey, 2018) and additions of our own. The driver calls `receive` for each datagram, `tick` at `nextAt`
- * and `slip` after a stall, and carries out the effects. Bad input from other nodes is dropped and counted; it never
- * throws.
+ * Membership of one node, as a pure state machine: SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips,
+ * Currey, 2018) and additions of our own. The driver calls `receive` for each datagram, `tick` at `nextAt` and `slip`
+ * after a stall of the event loop, and carries out the `SwimEffects`.
  *
- * Where is what:
+ * The phases are `idle` → `joining` → `up` → `leaving` → `left`. A name conflict or incompatible versions end a join
+ * with `refused`, and a later node with the same name ends `up` with `deposed`. Probes and gossip run only in `up` and
+ * `leaving`.
+ *
+ * Invariants:
+ * - A member's state only moves up in the order (epoch, incarnation, alive < suspect < failed < left), so updates may
+ *   arrive late, twice or in any order. The exception is a private suspicion, which is withdrawn locally.
+ * - A node refutes an accusation by raising its own incarnation.
+ * - Bad input from other nodes is dropped and counted; it never throws.
+ *
+ * Files of this directory:
  * - `joiner`, `name-check`: joining, and two nodes with the same name
- * - `probe`, `probe-order`, `ring`, `relay`, `round-trips`: finding members that do not answer
- * - `facts`, `suspicion`, `verdict`, `private-suspicions`: what this node believes about each member
- * - `member-table`, `catalogue`, `view`: where the members are stored
- * - `dissemination`, `rounds`, `gossip-order`: how updates spread
- * - `anti-entropy`: repairing tables that differ
- * - `metadata`, `spread`, `table-digests`: what else travels with gossip
- * - `suspect-notices`, `new-life-check`, `wrong-verdicts`, `reconnect`, `local-health`, `peer-lags`: protection
- *   against wrong verdicts
+ * - `probe`, `probe-order`, `ring`, `relay`, `round-trips`: failure detection
+ * - `facts`, `suspicion`, `verdict`, `private-suspicions`: the state of each member
+ * - `member-table`, `catalogue`, `view`: storage of the members
+ * - `dissemination`, `rounds`, `gossip-order`: gossip of updates
+ * - `anti-entropy`: repair of tables that differ
+ * - `metadata`, `spread`, `table-digests`: other data that gossip carries
+ * - `suspect-notices`, `restart-check`, `wrong-verdicts`, `reconnect`, `local-health`, `peer-lags`: protection against
+ *   false positives
  * - `receiver`, `outbox`, `packet`, `messages`, `message-codec`, `datagram-seal`: datagrams in and out
- * - `swim-options`, `swim-profiles`, `swim-engine`, `swim-parts`: options, and how the parts are put together
+ * - `swim-options`, `swim-profiles`, `swim-engine`, `swim-parts`: options and wiring
  */
 export class SwimMachine {
   readonly #engine: SwimEngine;
+  /** Reused buffer for the target slots of a gossip round. */
   readonly #picked: number[] = [];
   readonly #gossipOrder: GossipOrder;
   readonly #rounds: GossipRounds;
+  /** When expired tombstones are next removed. */
   #sweepAt: MonotonicMs;
 
   constructor(now: MonotonicMs, setup: SwimSetup) {
@@ -49,7 +60,7 @@ export class SwimMachine {
     return this.#engine.joiner.phase;
   }
 
-  /** What this node knows, read-only. */
+  /** Read-only view of the members. */
   get view(): SwimView {
     return this.#engine.view;
   }
@@ -59,7 +70,7 @@ export class SwimMachine {
   }
 
   /**
-   * True once this node knows as many members as the nodes that answered its join. Stays false for a node that
+   * True once this node knows as many members as the nodes that responded to its join. Stays false for a node that
    * started alone.
    */
   get hasCaughtUp(): boolean {
@@ -86,17 +97,17 @@ export class SwimMachine {
     return Math.min(prober.nextAt, gossipAt, sweepAt, syncAt, others);
   }
 
-  /** Asks these addresses what they know: to join, and later to find lost members again. */
+  /** Sends `join` to these addresses: to join the cluster, and later to reconnect to lost members. */
   contact(addresses: readonly string[], out: SwimEffects): void {
     this.#engine.joiner.contact(addresses, out);
   }
 
-  /** Starts as the first node, without an answer from anyone. */
+  /** Enters `up` as the first node, without waiting for a seed to respond. */
   comeUp(now: MonotonicMs, out: SwimEffects): void {
     this.#engine.joiner.comeUp(now, out);
   }
 
-  /** Takes one datagram, or the answer to an `exchange`. */
+  /** Handles one datagram, or the response to an `exchange`. */
   receive(now: MonotonicMs, from: string, bytes: Uint8Array, out: SwimEffects): void {
     if (this.phase !== 'joining' && !this.#isRunning) return;
     this.#engine.parts.peerLags.reach(now);
@@ -128,11 +139,12 @@ export class SwimMachine {
   }
 
   /**
-   * Reports that the event loop stood still for `stallMs`. The driver has delivered what arrived meanwhile.
+   * Reports that the event loop stalled for `stallMs`. The driver must first deliver the datagrams that arrived
+   * meanwhile.
    *
-   * Deadlines that passed during the stall are extended by its length, so no other member is blamed for it. The stall
-   * lowers this node's health by one step, and only if it was long enough for others to suspect this node. In that
-   * case the node also announces that it is alive.
+   * Deadlines are extended by the length of the stall, so no other member is blamed for it. If the stall was longer
+   * than a probe period, others may suspect this node. It then lowers its local health by one step, and announces that
+   * it is alive.
    */
   slip(now: MonotonicMs, stallMs: number): void {
     const { prober, relay, joiner, facts, parts, receiver } = this.#engine;
@@ -153,7 +165,8 @@ export class SwimMachine {
   }
 
   /**
-   * Takes what a link observed about a member. It can start or end a suspicion; it never removes a member by itself.
+   * Handles evidence from a link about a member. It can satisfy a probe, trigger one or start a suspicion, but never
+   * removes a member by itself.
    */
   report(now: MonotonicMs, evidence: LinkEvidence, out: SwimEffects): void {
     const { parts, prober, facts } = this.#engine;
@@ -165,7 +178,7 @@ export class SwimMachine {
       return;
     }
     if (evidence.kind === 'silent') {
-      // Other links answer, so a lack of datagrams does not mean that this node is deaf.
+      // Other links respond, so missing datagrams do not mean that this node's own network is down.
       this.#engine.privateSuspicions.endAll(out);
       facts.accuseSilent(now, slot, out);
       return;
@@ -180,7 +193,10 @@ export class SwimMachine {
     this.#engine.receiver.isIgnored = isIgnored;
   }
 
-  /** Takes an epoch of this node's own name, as an authenticated peer knows it. A higher one starts a new life above it. */
+  /**
+   * Handles the epoch that an authenticated peer remembers for this node's name. If it is higher than the current one,
+   * this node starts a new generation above it.
+   */
   learnOwnEpoch(now: MonotonicMs, epoch: number, out: SwimEffects): void {
     const { parts, joiner } = this.#engine;
     joiner.laterOwnLife(now, { ...parts.self.life, epoch }, out);
@@ -191,7 +207,7 @@ export class SwimMachine {
     if (metadata.length > memberMetadataBytesMax) {
       throw new ClusterError('too-large', `metadata has ${metadata.length} bytes; at most ${memberMetadataBytesMax}`);
     }
-    // A node that is leaving stays gone, even if its metadata changes.
+    // A node that is leaving must not announce itself as alive again.
     if (this.phase === 'leaving' || this.phase === 'left') return;
     const { parts, facts } = this.#engine;
     parts.self.changeMetadata(metadata);
@@ -200,7 +216,9 @@ export class SwimMachine {
     facts.emit('updated', parts.table.findSlot(parts.self.life.name), out);
   }
 
-  /** Announces that this node leaves. The phase becomes `left` when enough members were told. */
+  /**
+   * Announces that this node is leaving. The phase becomes `left` when the announcement has been gossiped often enough.
+   */
   leave(now: MonotonicMs, out: SwimEffects): void {
     const { parts, joiner } = this.#engine;
     if (this.phase !== 'up') {
@@ -220,12 +238,15 @@ export class SwimMachine {
     return this.#engine.digests.attach(name, source);
   }
 
-  /** Sends a user's message to all other members. Throws `too-large` or `overloaded`. */
+  /** Sends an application message to all other members. Throws `too-large` or `overloaded`. */
   spread(topic: string, bytes: Uint8Array): void {
     this.#engine.spread.spread(topic, bytes);
   }
 
-  /** Sends a user's message to one member. Returns false if that life of it is not a member. Throws `too-large`. */
+  /**
+   * Sends an application message to one member. Returns false if no live member has that name and epoch. Throws
+   * `too-large`.
+   */
   send(to: NodeId, message: { readonly topic: string; readonly bytes: Uint8Array }, out: SwimEffects): boolean {
     return this.phase === 'up' && this.#engine.spread.send(to, message, out);
   }
@@ -235,7 +256,7 @@ export class SwimMachine {
     return gossip.size + spreads.size > 0;
   }
 
-  /** A node that leaves sends its updates at once. */
+  /** Time of the next gossip round. A leaving node treats all its updates as fresh, to send them sooner. */
   get #gossipAt(): number {
     return this.#rounds.nextAt(this.phase === 'leaving');
   }
@@ -250,8 +271,9 @@ export class SwimMachine {
   }
 
   /**
-   * A refusal that counts is sent at once. Only one update waits for each member, so the verdict or another accusation would
-   * replace it before the next round, and the other refuser would wait for the whole suspicion.
+   * Accuses a member whose machine refused a connection, and gossips a newly counted refusal immediately. The queue
+   * holds one update per member, so the verdict or another accusation could replace it before the next round, and the
+   * other refuser would wait for the full suspicion timeout.
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { parts, facts } = this.#engine;
@@ -266,7 +288,10 @@ export class SwimMachine {
     this.#gossipTo(this.#engine.parts.options.gossipFanout, now, out);
   }
 
-  /** Sends updates to the next members in turn, and to members that failed a short while ago, so that they can object. */
+  /**
+   * Sends updates to the next `count` members in the gossip order. Recently failed members are included, so that they
+   * can refute their failure.
+   */
   #gossipTo(count: number, now: MonotonicMs, out: SwimEffects): void {
     const { parts, outbox } = this.#engine;
     const { table, options, self } = parts;
@@ -285,7 +310,7 @@ export class SwimMachine {
   }
 }
 
-/** Time between two searches for old tombstones. */
+/** Interval between scans for expired tombstones. */
 const sweepMs = 10_000;
-/** Members that a leaving node tells directly. */
+/** Number of members that a leaving node notifies directly. */
 const leaveFanout = 16;

@@ -30,7 +30,7 @@ export class TableDigests {
     };
   }
 
-  /** What the next acknowledgement carries. */
+  /** This node's digests, for the next ack. */
   own(): readonly NumberedDigest[] {
     if (this.#sources.size === 0) return noDigests;
     const digests: NumberedDigest[] = [];
@@ -41,7 +41,7 @@ export class TableDigests {
     return digests;
   }
 
-  /** Passes another node's digests on. Tables that are not attached here are skipped. */
+  /** Passes another node's digests to the attached tables. Tables that are not attached here are skipped. */
   heard(from: NodeId, digests: readonly NumberedDigest[]): void {
     for (const { table, revision, hash } of digests) this.#sources.get(table)?.source.heard(from, { revision, hash });
   }

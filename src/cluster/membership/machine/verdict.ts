@@ -3,8 +3,9 @@ import { deafMembersMin, type SwimParts } from './swim-parts.js';
 import type { Suspicion } from './suspicion.js';
 
 /**
- * Decides whether another node's word that a suspect failed is believed: only near the end of our own suspicion, and
- * only if this node's probe failed too or two members agree.
+ * Decides whether to accept another node's report that a suspect has failed. The local suspicion must be near its
+ * minimum timeout. In a cluster of four or more, this node's own probe must also have failed, or two members must
+ * agree.
  */
 export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
@@ -16,8 +17,8 @@ export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, t
 }
 
 /**
- * Decides whether an expired suspicion is extended because nothing at all is heard. That points to this node's own
- * network, but only for a limited time.
+ * Decides whether an expired suspicion is extended because this node receives nothing at all, which points to its own
+ * network. The extension is limited by `extendableMs`.
  */
 export function isExtended(
   now: MonotonicMs,
@@ -30,7 +31,7 @@ export function isExtended(
 }
 
 /**
- * Share of the minimum length after which another node's word is believed. Suspicions start at slightly different
- * times on different nodes.
+ * Fraction of the minimum timeout after which another node's verdict is accepted. It is below 1 because suspicions
+ * start at slightly different times on different nodes.
  */
 const confirmedShare = 0.8;

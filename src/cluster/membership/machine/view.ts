@@ -2,7 +2,7 @@ import type { Member } from '../api.js';
 import type { Facts } from './facts.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** What the state machine knows, read-only. */
+/** Read-only view of the SWIM state machine, for its driver. */
 export class SwimView {
   readonly #parts: SwimParts;
   readonly #facts: Facts;
@@ -36,7 +36,7 @@ export class SwimView {
     return slot >= 0 && this.#parts.table.isLive(slot) ? this.#facts.toMember(slot) : undefined;
   }
 
-  /** The highest epoch of a name whose lives have all ended. 0 if it is unknown, or if it is a member now. */
+  /** The highest epoch of a name that is no longer a member. 0 if the name is unknown, or is a member now. */
   findLastEpoch(name: string): number {
     const { table, lastEpochs } = this.#parts;
     const slot = table.findSlot(name);
@@ -44,7 +44,7 @@ export class SwimView {
     return table.isLive(slot) ? 0 : table.lifeOf(slot).epoch;
   }
 
-  /** Returns true if an alive member has this address. Looks at all members, so use it rarely. */
+  /** Returns true if an alive member has this address. Scans all members, so use it rarely. */
   isMemberAt(address: string): boolean {
     const { table, isAt } = this.#parts;
     for (let slot = 0; slot < table.capacity; slot += 1) {
@@ -53,12 +53,12 @@ export class SwimView {
     return false;
   }
 
-  /** True if nothing is heard from two or more peers while timers run on time. */
+  /** True if nothing is received from two or more peers while timers run on time. */
   get isDeaf(): boolean {
     return this.#parts.table.liveCount >= 3 && this.#parts.contactCheck.isDeaf;
   }
 
-  /** Members that are alive or suspect, including this node. */
+  /** Number of members that are alive or suspect, including this node. */
   get liveCount(): number {
     return this.#parts.table.liveCount;
   }
@@ -67,12 +67,12 @@ export class SwimView {
     return this.#parts.table.suspectCount;
   }
 
-  /** Members that failed or left and are still remembered. */
+  /** Number of members that failed or left and are still remembered. */
   get goneCount(): number {
     return this.#parts.table.goneCount;
   }
 
-  /** Equal tables have equal hashes. */
+  /** Hash of the live members. Equal tables have equal hashes. */
   get tableHash(): number {
     return this.#parts.table.hash;
   }
@@ -82,7 +82,7 @@ export class SwimView {
     return this.#parts.health.score;
   }
 
-  /** Updates that are still being sent. */
+  /** Number of updates in the gossip queue. */
   get updateCount(): number {
     return this.#parts.gossip.size;
   }

@@ -1,10 +1,10 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * Members that returned in the same life after they had been removed. The verdict was wrong, so for ten minutes their
- * suspicions have the maximum length, up to `patientMaxMs`. A member that is partitioned again and again for less than that is then
- * removed once instead of each time. The cost: if it really fails soon after its return, it is removed later.
- * It still becomes suspect at the usual time.
+ * Tracks members that returned with the same epoch after they had been declared failed. The verdict was wrong, so for
+ * ten minutes their suspicions have the maximum length, up to `patientMaxMs`. A member that is repeatedly partitioned
+ * for less than that is then removed once instead of each time. The cost: if it really fails soon after its return, it
+ * is removed later. It still becomes suspect as early as any other member.
  */
 export class WrongVerdicts {
   readonly #at = new Map<number, MonotonicMs>();
@@ -28,5 +28,8 @@ export class WrongVerdicts {
   }
 }
 
-/** The length of Rapid's experiments, in which nodes are partitioned every 40 seconds. */
+/**
+ * How long a wrong verdict is remembered. This is the length of the experiments in the Rapid paper, in which nodes are
+ * partitioned every 40 seconds.
+ */
 const recentMs = 600_000;
