@@ -8,18 +8,21 @@ import type { CallContext } from './service-types.js';
 import { findCallerTrace, loadTraceApi, type TraceApi } from './trace-api.js';
 import type { TurnClock } from './turn-clock.js';
 
-/** A call as its scope knows it. */
+/** A served call, with the state that `CallScope` needs. */
 export interface ScopedCall extends CallContext {
-  /** Its handler has ended. A call that only ran out of time, or was cancelled, may still have one. */
+  /** True once the handler has ended. The handler of a call that timed out or was cancelled may still be running. */
   readonly isHandled?: boolean;
-  /** Set on a node with contexts: its items are read in it. */
+  /** The handler's async context, in which its stream items are read. Set only on a node with context propagation. */
   handlerContext?: AsyncContext | undefined;
 }
 
-/** The code that has called a streaming method. The call begins only when somebody reads it, and still inherits from that code. */
+/**
+ * The captured context of the code that called a streaming method. The call begins only when the stream is read, but
+ * inherits from that code.
+ */
 export interface StreamCaller {
   readonly context: OpenContext | undefined;
-  /** Runs work as the caller. Where the caller had no context, or no trace, that of the running code stays. */
+  /** Runs work in the caller's context. If the caller had no context or no trace, that of the running code is used. */
   readonly enter: EnterContext;
 }
 
@@ -34,26 +37,34 @@ interface Stored {
  * without stopping them.
  */
 const storage = new AsyncLocalStorage<Stored | undefined>();
+/** Number of scopes in this process that use `storage` and have not stopped. */
 let storageUsers = 0;
 
 /**
- * Makes the call that a handler serves known to all code that the handler runs, together with its trace context. The API of OpenTelemetry
- * is loaded only when the process has a trace SDK, which registers itself in a global variable with a fixed name.
+ * Tracks which served call the running code belongs to, so that calls made by a handler inherit its deadline, depth and
+ * trace. Each node has one: the serving side enters it with `run`, and the calling side reads it with `outerOf` and
+ * `inject`.
  *
- * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. So it is not used before the program
- * makes the node's first client or calls `current()`. Until then a field has the call, but only for the synchronous part of a handler: if a
- * handler makes the node's first client after an `await`, that client finds no call to inherit from.
+ * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With
+ * `inheritance: 'lazy'` it is therefore not used until the program creates the node's first client or calls
+ * `current()`. Until then only `#running` holds the call, during the synchronous part of a handler. So if a handler
+ * creates the node's first client after an `await`, that client finds no call to inherit from.
  *
- * The built-in services make clients in every node. So their handlers do not begin its use: they make do with the field until a handler of the program runs.
+ * The built-in services create clients on every node, so their handlers do not activate the storage. They rely on
+ * `#running` until a handler of the program runs.
+ *
+ * The OpenTelemetry API is loaded only if the process has a trace SDK, which registers itself in a global variable.
  */
 export class CallScope {
   readonly #tracing: boolean;
   readonly #inheriting: boolean;
   readonly #isLazy: boolean;
   readonly #turn: Pick<TurnClock, 'reading'>;
+  /** True once something may read the current call. Until then `run` does not use the storage. */
   #isWatched: boolean;
+  /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
-  /** The reading of the clock at which no trace SDK was found. */
+  /** Number of the `TurnClock` reading at which no trace SDK was found, or 0. */
   #untracedReading = 0;
   #api: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
@@ -77,13 +88,16 @@ export class CallScope {
     return (stored?.scope === this ? stored.call : undefined) ?? this.#running;
   }
 
-  /** What `runIn` has set for the running code. */
+  /** The request context that `runIn` has set for the running code. */
   get context(): OpenContext | undefined {
     const stored = storage.getStore();
     return stored?.scope === this ? stored.context : undefined;
   }
 
-  /** Runs work with another context. Its call stays, so that the depth still ends a loop. */
+  /**
+   * Runs work in another request context. The current call is preserved, so that the depth limit still stops a call
+   * loop.
+   */
   runIn<T>(context: OpenContext | undefined, work: () => T): T {
     const stored = storage.getStore();
     this.#useStorage();
@@ -91,8 +105,9 @@ export class CallScope {
   }
 
   /**
-   * What a new call to a service inherits. Timers and sockets carry a call for ever, so its deadline counts only while its handler runs. Its
-   * depth still ends a loop of the program's calls. Built-in services may answer each other without end, so they begin a new chain.
+   * Returns the depth and deadline that a new call to `service` inherits. Timers and sockets retain their async context
+   * indefinitely, so the deadline applies only while the outer handler runs. The depth applies afterwards too, to stop
+   * loops in the program's calls. Built-in services may call each other indefinitely, so they then begin a new chain.
    */
   outerOf(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
     const call = this.current();
@@ -102,10 +117,14 @@ export class CallScope {
     return { depth: call.depth, remainingMs: () => Number.POSITIVE_INFINITY };
   }
 
-  /** Keeps what a streaming call inherits from the running code; `undefined` if there is nothing. */
+  /**
+   * Captures the context and trace that a streaming call inherits from the running code. Returns `undefined` if there
+   * are none.
+   */
   captureCaller(hasContexts: boolean): StreamCaller | undefined {
     const { context } = this;
-    // On a node with contexts, code without one belongs to no request, even if a built-in handler has started it.
+    // On a node with context propagation, code without a context belongs to no request, even if a built-in handler
+    // started it.
     const call = hasContexts && context === undefined ? undefined : this.current();
     const enterScope = call === undefined && context === undefined ? undefined : this.#captureScope(call);
     const api = this.#findApi();
@@ -119,12 +138,14 @@ export class CallScope {
     return { context, enter };
   }
 
-  /** From now on `current` may be used. */
+  /** Enables tracking, so that `current` works from now on. */
   watch(): void {
     this.#isWatched = true;
   }
 
-  /** The last node ends the AsyncLocalStorage, because it slows down every promise on Node 20. */
+  /**
+   * Releases the shared AsyncLocalStorage. The last node disables it, because it slows down every promise on Node 20.
+   */
   stop(): void {
     if (this.#usesStorage) storageUsers -= 1;
     this.#usesStorage = false;
@@ -133,14 +154,17 @@ export class CallScope {
 
   /** Runs a handler with its call as the current one and inside the caller's trace. */
   run(call: CallContext, work: Handler, input: unknown): unknown {
-    // Each propagator has its own header names, so any header may be a trace.
+    // Each propagator has its own header names, so any header may carry trace context.
     const api = hasFields(call.headers) ? this.#findApi() : undefined;
     if (api === undefined) return this.#enter(call, work, input);
     const trace = api.propagation.extract(api.context.active(), call.headers, headerGetter);
     return api.context.with(trace, () => this.#enter(call, work, input));
   }
 
-  /** Runs work in the trace that its headers name. A running span of that trace stays, because it is the nearer parent. */
+  /**
+   * Runs work in the trace that the headers carry. An active span of the same trace is preserved, because it is the
+   * nearer parent.
+   */
   runInTrace(headers: Readonly<Record<string, string>>, work: () => unknown): unknown {
     const api = hasFields(headers) ? this.#findApi() : undefined;
     if (api === undefined) return work();
@@ -163,7 +187,7 @@ export class CallScope {
     return carrier.headers;
   }
 
-  /** The storage may not have the call, so the field is restored too. */
+  /** Captures the async context. `#running` is restored too, because the storage may not hold the call. */
   #captureScope(call: ScopedCall | undefined): EnterContext {
     const enter = captureEntry();
     return (work) => {
@@ -182,7 +206,10 @@ export class CallScope {
     return this.#api;
   }
 
-  /** Looks only once for each reading of the clock: looking takes half as long as the rest of planning a call. */
+  /**
+   * Checks for a trace SDK at most once per clock reading, because the check takes half as long as the rest of planning
+   * a call.
+   */
   #hasTraceSdk(): boolean {
     const { reading } = this.#turn;
     if (reading !== 0 && reading === this.#untracedReading) return false;
@@ -215,8 +242,8 @@ export class CallScope {
 }
 
 /**
- * True for the services of streams, devices, edges, bridges, brokers and operations. Their work outlives the call that started it, and serves many callers at once. So they neither
- * inherit a deadline nor pass one on.
+ * True for the built-in services of streams, devices, edges, bridges, brokers and operations. Their work outlives the
+ * call that started it, and serves many callers concurrently, so they neither inherit a deadline nor propagate one.
  */
 export function isBackgroundService(service: string): boolean {
   if (!isSystemService(service)) return false;
@@ -237,12 +264,18 @@ export async function outsideCalls<T>(work: () => Promise<T>): Promise<T> {
   return beginOutsideCalls(work);
 }
 
-/** Like `outsideCalls`, for work that must begin at once. It frees only what runs later: timers, sockets and promises. */
+/**
+ * Like `outsideCalls`, for work that must begin synchronously. Only its asynchronous part is detached: timers, sockets
+ * and promises.
+ */
 export function beginOutsideCalls<T>(work: () => T): T {
   return storage.getStore() === undefined ? work() : storage.run(undefined, work);
 }
 
-/** For a simulation that has ended: its killed nodes never stop, so the storage would slow down all later ones. Its next use enables it again. */
+/**
+ * Disables the shared storage after a simulation. Killed nodes never stop, so it would otherwise slow down all later
+ * simulations. Its next use enables it again.
+ */
 export function endCallStorage(): void {
   storage.disable();
 }
@@ -252,7 +285,7 @@ const traceGlobal = Symbol.for('opentelemetry.js.api.1');
 
 type Handler = (input: unknown, call: CallContext) => unknown;
 
-/** Headers that are copied when the first field is added. */
+/** Copy-on-write headers, into which OpenTelemetry injects the trace context. */
 class HeaderCarrier {
   headers: Record<string, string> | undefined;
   #isOwn = false;

@@ -1,7 +1,7 @@
 import type { CallContext } from './service-types.js';
 import { CancelSource, type CancelToken } from '../../base/cancel.js';
 
-/** The end of a call, for a call or request that its handler makes. */
+/** Converts the signal of a served call to a `CancelToken`, for the calls and requests that its handler makes. */
 export function cancelOf({ signal }: Pick<CallContext, 'signal'>): CancelToken {
   const source = new CancelSource();
   if (signal.aborted) source.cancel(signal.reason);

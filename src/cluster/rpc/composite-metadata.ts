@@ -15,13 +15,13 @@ export interface RsocketRequest {
   readonly headers: Readonly<Record<string, string>> | undefined;
 }
 
-/** Most entries of one request. */
+/** Maximum number of metadata entries in one request. */
 const entriesMax = 32;
 
 const routingType = 'message/x.rsocket.routing.v0';
 const dataTypeType = 'message/x.rsocket.mime-type.v0';
 const authenticationType = 'message/x.rsocket.authentication.v0';
-/** The well-known ids that matter here (Well-known MIME Types). */
+/** The ids from RSocket's list of well-known MIME types that are supported here. */
 const wellKnown: Readonly<Record<number, string>> = {
   0x01: 'application/cbor',
   0x05: 'application/json',
@@ -106,12 +106,15 @@ export function writeCompositeMetadata(request: Omit<RsocketRequest, 'route'> & 
   return writer.take();
 }
 
-/** Headers are entries with the name of the header as their type. A media type has a slash. */
+/**
+ * True if an entry's type is a header name. A header is sent as an entry with its name as the type; real media types
+ * contain a slash.
+ */
 function isHeader(type: string): boolean {
   return type.length <= nameBytesMax && /^[!-.0-~]+$/.test(type);
 }
 
-/** The first tag of the routing metadata: `service/method`, `service/instance/method` or `service.method`. */
+/** Parses the first tag of the routing metadata: `service/method`, `service/instance/method` or `service.method`. */
 function readRoute(content: Uint8Array): Route | undefined {
   const reader = new ByteReader(content);
   const tag = latin1(reader.bytes(reader.u8()));

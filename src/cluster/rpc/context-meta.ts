@@ -4,19 +4,23 @@ import { utf8Length } from '../../base/text.js';
 import { isOfOtherCluster } from '../access/system-names.js';
 import type { ContextOptions } from './context-types.js';
 
-/** Names with texts. */
 export type Texts = Readonly<Record<string, string>>;
 
-/** Has `meta` as JSON. Every way in removes the headers `scalebus-*` of clients and devices, also on nodes of earlier releases. Bridges remove this one. */
+/**
+ * The header that carries a context's `meta` as JSON. Every entry point strips the `scalebus-*` headers of clients and
+ * devices, also on nodes of earlier releases. Bridges strip this one.
+ */
 export const metaHeader = 'scalebus-context';
 
-/** Shared and frozen. */
 export const noTexts: Texts = Object.freeze({});
 
-/** A quarter of what all headers may have. */
+/** Maximum size of `meta` as JSON: a quarter of the limit for all headers. */
 const metaBytesMax = 2048;
 
-/** The `meta` that has arrived. A malformed one does not count. Neither does one beside `via`: a hub node of an earlier release lets an edge set it. */
+/**
+ * Reads `meta` from received headers. It is ignored if malformed, and also if the `via` header is present, because a
+ * hub node of an earlier release lets an edge set it.
+ */
 export function readMeta(headers: Texts): Texts {
   const text = headers[metaHeader];
   if (text === undefined || isOfOtherCluster({ headers })) return noTexts;
@@ -28,7 +32,7 @@ export function readMeta(headers: Texts): Texts {
   }
 }
 
-/** A frozen object of texts, which is empty if the value is something else. */
+/** Freezes and returns the value if it is an object of strings. Otherwise returns an empty one. */
 export function toTexts(value: unknown): Texts {
   return isTexts(value) ? Object.freeze(value) : noTexts;
 }
@@ -37,7 +41,7 @@ function isTexts(value: unknown): value is Texts {
   return isObject(value) && Object.values(value).every((text) => typeof text === 'string');
 }
 
-/** Throws `invalid-options` or `too-large`. */
+/** Merges `added` into `outer`; an `undefined` value removes its key. Throws `invalid-options` or `too-large`. */
 export function mergeMeta(outer: Texts, added: NonNullable<ContextOptions['meta']>): Texts {
   checkObject('meta', 'give an object of strings', added);
   const meta = withoutUndefined({ ...outer, ...added });
@@ -48,7 +52,10 @@ export function mergeMeta(outer: Texts, added: NonNullable<ContextOptions['meta'
   throw new ClusterError('too-large', `meta takes ${bytes} bytes; at most ${metaBytesMax} are allowed`);
 }
 
-/** Replaces the header, so that a program which forwards the headers of an HTTP request does not let its client choose the `meta`. */
+/**
+ * Sets the `meta` header, or removes it if `meta` is empty. An existing header is never preserved, so that a program
+ * which forwards the headers of an HTTP request does not let its client choose the `meta`.
+ */
 export function withMeta(headers: Texts | undefined, meta: Texts): Texts | undefined {
   if (Object.keys(meta).length > 0) return { ...headers, [metaHeader]: JSON.stringify(meta) };
   if (headers?.[metaHeader] === undefined) return headers;
@@ -56,13 +63,16 @@ export function withMeta(headers: Texts | undefined, meta: Texts): Texts | undef
   return others;
 }
 
-/** The same for a node without contexts. Options that are not sound stay as they are. */
+/** Removes the `meta` header, on a node without context propagation. Malformed options are returned unchanged. */
 export function withoutMeta<Options extends { readonly headers?: Texts | undefined }>(options: Options): Options {
   if (!areSound(options) || options.headers?.[metaHeader] === undefined) return options;
   return { ...options, headers: withMeta(options.headers, noTexts) };
 }
 
-/** False for options that their own check refuses. They stay as they are, so that it still does. */
+/**
+ * False if the options or their headers are not objects. Callers leave such options unchanged, so that validation still
+ * rejects them.
+ */
 export function areSound(options: { readonly headers?: Texts | undefined }): boolean {
   return isObject(options) && (options.headers === undefined || isObject(options.headers));
 }

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
 
-/** What belongs to the request that the running code works for. */
+/** The context of the request that the running code works for. */
 export interface RequestContext {
-  /** Texts that pass on to everything that this code sends. Only programs on nodes can set them. */
+  /** Strings that are propagated with everything that this code sends. Only programs on nodes can set them. */
   readonly meta: Readonly<Record<string, string>>;
   /** Aborted when nobody needs the result any more. */
   readonly signal: AbortSignal;
@@ -10,7 +10,7 @@ export interface RequestContext {
   remainingMs(): number;
 }
 
-/** What has started a handler. `reminder` and `timer` are those of an object. */
+/** The trigger of a handler. `reminder` and `timer` belong to keyed objects. */
 export type HandlerKind = 'call' | 'event' | 'request' | 'consumer' | 'object' | 'reminder' | 'timer' | 'job';
 
 /** One run of a handler, as a middleware sees it. */
@@ -24,33 +24,33 @@ export interface HandlerContext extends RequestContext {
   readonly key: string | undefined;
   /** The input, or the value of the event. */
   readonly input: unknown;
-  /** As the sender gave them. The sender may be a client from outside. */
+  /** The headers as the sender gave them. The sender may be an external client. */
   readonly headers: Readonly<Record<string, string>>;
 }
 
 /** How a context differs from the one around it. */
 export interface ContextOptions {
-  /** Is added to the current `meta`; `undefined` removes a name. At most 2 KiB together, as JSON. */
+  /** Entries to add to the current `meta`; `undefined` removes a name. At most 2 KiB together, as JSON. */
   readonly meta?: Readonly<Record<string, string | undefined>>;
   /** Cancels the calls, requests and calls of objects that are made inside. */
   readonly signal?: AbortSignal;
-  /** Milliseconds from now until their common deadline. */
+  /** Milliseconds from now until the common deadline of the calls that are made inside. */
   readonly timeoutMs?: number;
-  /** Leaves the deadline and the cancellation of the outer context behind. @defaultValue false */
+  /** Does not inherit the deadline and the cancellation of the outer context. @defaultValue false */
   readonly detached?: boolean;
 }
 
 /** Runs around each handler of the program. `next` runs the handler and returns its result, which may be a promise. */
 export type Middleware = (context: HandlerContext, next: (options?: ContextOptions) => unknown) => unknown;
 
-/** What a callback returns through `keep`. */
+/** The return type of a callback that is wrapped by `keep`. */
 export type Kept<Result> = Result extends Observable<infer Item> | AsyncIterable<infer Item>
   ? Observable<Item>
   : Result;
 
-/** The contexts of a node. They need its option `context` or `middleware`. */
+/** The request contexts of a node. They require the node option `context` or `middleware`. */
 export interface Contexts {
-  /** `undefined` outside of handlers and of `run`. */
+  /** The current context. `undefined` outside of handlers and of `run`. */
   current(this: void): RequestContext | undefined;
   /** Runs `work`, and all that it starts, in a new context. Throws `invalid-options`, and `too-large` for too much `meta`. */
   run<Result>(this: void, options: ContextOptions, work: () => Result): Result;

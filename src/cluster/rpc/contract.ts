@@ -7,9 +7,9 @@ import type { MethodDescription, MethodKind, ServiceDescription } from './api.js
 
 /** A kind of error, without its types. */
 export interface ErrorDescription {
-  /** Tells this error from the others of its method. */
+  /** Distinguishes this error from the others of its method. */
   readonly code: string;
-  /** The status over HTTP. */
+  /** The HTTP status. */
   readonly status: number;
   /** Checks the data of the error. */
   readonly schema: unknown;
@@ -27,11 +27,14 @@ export interface MethodOptions<In, Out> {
   readonly output?: StandardSchemaV1<unknown, Out>;
   /** Input and output are `Uint8Array`s, which are sent without a codec. @defaultValue false */
   readonly raw?: boolean;
-  /** The errors of `defineError` with which the handler may answer. The OpenAPI document lists them. @defaultValue none */
+  /** The errors of `defineError` that the handler may throw. The OpenAPI document lists them. @defaultValue none */
   readonly errors?: readonly ErrorDescription[];
 }
 
-/** The first choice of each schema lets the compiler infer what it takes. The second one is for a program that names `In` and `Out` itself. */
+/**
+ * The first alternative of each schema lets the compiler infer the schema's input type. The second is for a program
+ * that specifies `In` and `Out` itself.
+ */
 interface InferredOptions<In, Out, Sent, Returned> extends MethodOptions<In, Out> {
   readonly input?: StandardSchemaV1<Sent, In> | StandardSchemaV1<unknown, In>;
   readonly output?: StandardSchemaV1<Returned, Out> | StandardSchemaV1<unknown, Out>;
@@ -55,7 +58,10 @@ export interface InferredMethod<Kind extends MethodKind, In, Out, Sent, Returned
   readonly given?: { readonly input: Sent; readonly output: Returned };
 }
 
-/** What the caller of a method gives. `Extract` admits the fields that a schema adds, which the compiler would refuse in a literal. */
+/**
+ * The input type for the caller of a method. `Extract` admits the fields that a schema adds, which the compiler would
+ * reject in a literal.
+ */
 export type MethodInput<Method> =
   Method extends MethodDefinition<MethodKind, infer In, unknown>
     ?
@@ -69,10 +75,10 @@ export type MethodInput<Method> =
  */
 type GenericInput<Method, In> = { input: In }['given' extends keyof Method ? never : 'input'];
 
-/** What the caller of a method gets. */
+/** The result type for the caller of a method. */
 export type MethodOutput<Method> = Method extends MethodDefinition<MethodKind, unknown, infer Out> ? Out : never;
 
-/** What the handler of a method returns. */
+/** The return type of the handler of a method. */
 export type HandlerOutput<Method> =
   Required<Method> extends { readonly given: { readonly output: infer Returned } } ? Returned : MethodOutput<Method>;
 
@@ -100,7 +106,7 @@ export interface ServiceContract<Methods extends ContractMethods = ContractMetho
   readonly description: ServiceDescription;
 }
 
-/** A method with one answer. */
+/** A method with one response. */
 export function call<In = void, Out = void, Sent = In, Returned = Out>(
   options: InferredOptions<In, Out, Sent, Returned> = {},
 ): InferredMethod<'call', In, Out, Sent, Returned> {
@@ -124,7 +130,7 @@ export function channel<In = unknown, Out = unknown, Sent = In, Returned = Out>(
   return { kind: 'channel', options };
 }
 
-/** A method without an answer. The caller's promise resolves when the message was given to the link. */
+/** A method without a response. The caller's promise resolves when the message was given to the link. */
 export function oneWay<In = void, Sent = In>(
   options: InferredOptions<In, void, Sent, void> = {},
 ): InferredMethod<'one-way', In, void, Sent, void> {
@@ -203,7 +209,7 @@ function checkMethod(name: string, definition: unknown): void {
 
 const partNames: ReadonlySet<string> = new Set<keyof ContractParts<ContractMethods>>(['version', 'methods']);
 
-/** Says whether a text may be the name of a service, a method or an instance. */
+/** Returns true if a string is a valid name for a service, a method or an instance. */
 export function isServiceWord(word: string): boolean {
   return word.length <= serviceNameBytesMax && /^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(word);
 }
@@ -216,7 +222,7 @@ export function majorOf(version: string): string {
 /** How an instance differs from the contract of a caller. */
 export interface ContractMismatch {
   readonly why: string;
-  /** False when some methods can be called all the same. */
+  /** True if no method can be called, false if only some cannot. */
   readonly isComplete: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** What the function of `fromCredit` gets, to send items. After the end of the stream its methods do nothing. */
+/**
+ * The object through which the producer of `fromCredit` sends items. After the end of the stream its methods do
+ * nothing.
+ */
 export interface CreditRequest<T> {
   /** Sets the function that is called when the reader wants more items, with the number of additional items. */
   onCredit(listener: (count: number) => void): void;

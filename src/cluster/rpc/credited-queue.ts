@@ -1,17 +1,18 @@
 import { BoundedQueue } from '../../base/collections/bounded-queue.js';
 import { ClusterError } from '../../base/errors.js';
 
-/** The sender of the items in a queue. */
+/** The queue's channel back to the sender of its items. */
 export interface CreditReturn {
-  /** Allows more items. */
+  /** Grants the sender credit for `count` more items. */
   request(count: number): void;
-  /** The reader wants no more items. */
+  /** Notifies the sender that the reader has stopped. */
   cancel(): void;
 }
 
 /**
- * Received items that wait for one reader. The sender may send `window` items in advance. When the reader has taken half of them, the queue
- * allows as many new ones, so that one message allows several items.
+ * Buffers the received items of a stream for one reader, with credit-based flow control. The sender may be `window`
+ * items ahead. When the reader has consumed half a window, the queue grants that much credit again, so that one message
+ * covers several items.
  */
 export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   readonly #window: number;
@@ -21,14 +22,17 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   /** Called for each item that the reader gets while the sender can still send. */
   onTaken: (() => void) | undefined;
   /**
-   * While a reader waits, this function gets each item in its place, in the step in which the item arrives. So the work on the item counts for the
-   * share of its link. If it throws, the reader gets the error, and the queue ends.
+   * If set, an item that arrives while a reader is waiting goes synchronously to this function instead. Its processing
+   * then counts against the time budget of its link. If the function throws, the reader gets the error, and the queue
+   * ends.
    */
   takeAtOnce: ((item: T) => void) | undefined;
+  /** The item that the reader may still be processing. Only used by `listHeld`. */
   #lastTaken: T | undefined;
+  /** Number of consumed items for which no credit has been returned yet. */
   #taken = 0;
   #ended = false;
-  /** Rejects with the error of the sender, until a reader has got it. */
+  /** Produces the rejection with the sender's error. Set from the failure until a reader has received the error. */
   #reject: (() => Promise<never>) | undefined;
 
   /** The sender MUST have credit for `window` items already. */
@@ -42,7 +46,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     return this;
   }
 
-  /** The items that wait, and the one that the reader may still work on. */
+  /** The queued items and the one that the reader may still be processing, for memory accounting. */
   listHeld(): readonly unknown[] {
     return [this.#lastTaken, this.#items.toArray()];
   }
@@ -63,14 +67,17 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     return true;
   }
 
-  /** The sender has no more items. Those in the queue can still be read. */
+  /** Ends the stream. Queued items can still be read. */
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
     for (const reader of this.#readers.splice(0)) reader.resolve({ done: true, value: undefined });
   }
 
-  /** The sender failed. Items in the queue can still be read; then the reader gets the error once, from `reject` if that is given. */
+  /**
+   * Fails the stream. Queued items can still be read; then the reader gets the error once, from `reject` if that is
+   * given.
+   */
   fail(error: unknown, reject?: () => Promise<never>): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -89,7 +96,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
       if (!this.#ended) this.#give(1);
       return Promise.resolve(queued);
     }
-    // The reader is done with it, and may wait for days.
+    // Release the last item: the reader is done with it, and may now wait for days.
     this.#lastTaken = undefined;
     const rejectNow = this.#reject;
     this.#reject = undefined;

@@ -10,7 +10,10 @@ const codes = { 400: 'invalid-value', 403: 'unauthorized', 404: 'not-found', 409
 export interface ErrorOptions<Data, Given> {
   /** Checks the data when the error is created. The caller gets what the schema returns. @defaultValue no check */
   readonly schema?: TypedSchema<Given, Data>;
-  /** The status over HTTP. The `code` of the `ClusterError` follows from it: `invalid-value`, `unauthorized`, `not-found` or `conflict`. @defaultValue 409 */
+  /**
+   * The HTTP status. The `code` of the `ClusterError` follows from it: `invalid-value`, `unauthorized`, `not-found` or
+   * `conflict`. @defaultValue 409
+   */
   readonly status?: keyof typeof codes;
   /** Describes the error in its message and in the OpenAPI document. */
   readonly description?: string;
@@ -21,7 +24,7 @@ export interface DefinedError<Data> extends ClusterError {
   readonly details: { readonly code: string; readonly data: Data };
 }
 
-/** A kind of error with which a handler answers. */
+/** A kind of error that a handler can throw to its caller. */
 export interface ErrorDefinition<Data = void, Given = Data> extends ErrorDescription {
   /** Returns the error to throw. Throws `invalid-value` for data that the schema refuses, that is not JSON, or that is too long. */
   create(data: Given, message?: string): DefinedError<Data>;
@@ -64,7 +67,9 @@ export function defineError<Data = void, Given = Data>(
   };
 }
 
-/** Details travel as JSON. What JSON would change or drop is refused here, so that the caller's type is true. */
+/**
+ * Details are sent as JSON. Rejects values that JSON would change or drop, so that the caller gets the declared type.
+ */
 function checkDetails(code: string, details: object): void {
   let cause: unknown;
   try {
@@ -77,7 +82,7 @@ function checkDetails(code: string, details: object): void {
 }
 
 function keepJson(this: object, key: string, value: unknown): unknown {
-  // They differ for a value with `toJSON`, such as a date.
+  // `value` differs from the original property if that has a `toJSON` method, as a date does.
   const given: unknown = Reflect.get(this, key);
   const isJson = Number.isFinite(value) || jsonTags.has(Object.prototype.toString.call(value).slice(8, -1));
   if (isJson && value === given) return value;

@@ -1,10 +1,12 @@
-/** What names an instance of a service. */
 interface NamedInstance {
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
 }
 
-/** Names the instance by which a cluster calls a service of an edge; `hub` stands for the hub of this cluster. Callers select it by the tag `edge`. */
+/**
+ * Returns the id and tags of the instance through which a cluster calls a service of an edge. The name `hub` stands for
+ * the hub of this cluster. Callers select the instance by the tag `edge`.
+ */
 export function nameEdgeInstance(edge: string): NamedInstance {
   return { id: `edge.${edge}`, tags: { edge } };
 }

@@ -6,7 +6,7 @@ import { captureContext } from '../../io/nodejs/async-context.js';
 /** Runs work in one asynchronous context. */
 export type EnterContext = <Result>(work: () => Result) => Result;
 
-/** Returns the way back into the current context. */
+/** Captures the current async context, and returns a function that runs work in it. */
 export function captureEntry(): EnterContext {
   const context = captureContext();
   return (work) => context.runInAsyncScope(work);
@@ -14,12 +14,15 @@ export function captureEntry(): EnterContext {
 
 const emitters = new WeakSet<object>();
 
-/** Says whether `emitIn` has made a subscriber, which therefore chooses its contexts itself. */
+/** Returns true if `emitIn` created the subscriber, which therefore chooses its contexts itself. */
 export function isEmitter(subscriber: object): boolean {
   return emitters.has(subscriber);
 }
 
-/** A subscriber that notifies `destination` in another context. `next` replaces that for values. */
+/**
+ * Creates a subscriber that notifies `destination` inside the context of `enter`. A custom `next` overrides that for
+ * values.
+ */
 export function emitIn<T>(
   destination: Subscriber<T>,
   enter: EnterContext,
@@ -35,7 +38,10 @@ export function emitIn<T>(
   return subscriber;
 }
 
-/** For an Observable that a program gets. By itself it would emit as the user whose request has caused the change, or has opened the connection. */
+/**
+ * Makes an Observable emit in the async context of its subscriber. It is for Observables that are handed to a program,
+ * which would otherwise emit in the context of the request that caused the change or opened the connection.
+ */
 export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   return new Observable((subscriber) => source.subscribe(emitIn(subscriber, captureEntry())));
 }

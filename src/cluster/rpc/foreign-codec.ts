@@ -1,7 +1,7 @@
 import { emptyBytes } from '../../base/bytes.js';
 import type { Codec } from '../../io/codec/api.js';
 
-/** A codec for programs that are not nodes: with them `undefined` is sent as no bytes. */
+/** Adapts a codec for peers that are not nodes: `undefined` is sent as zero bytes. */
 export function toForeignCodec(codec: Codec): Codec {
   return {
     name: codec.name,

@@ -1,13 +1,10 @@
-/** How the items of a source are passed on. */
 export interface ForwardOptions<Item, Result> {
   readonly map: (item: Item) => Result;
   /** Says whether an error of the source is an ordinary end. @defaultValue never */
   readonly isEnd?: () => boolean;
 }
 
-/**
- * The items of another source, changed by a function. Unlike a generator it closes the source also when nobody has read from it yet.
- */
+/** Maps the items of an async iterable. Unlike a generator, it closes the source even if nothing has been read yet. */
 export class ForwardedItems<Item, Result> implements AsyncIterableIterator<Result, undefined> {
   readonly #items: AsyncIterator<Item>;
   readonly #options: ForwardOptions<Item, Result>;

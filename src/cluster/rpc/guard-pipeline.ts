@@ -5,15 +5,18 @@ import { readField } from '../../base/errors.js';
 import { captureEntry, emitIn, type EnterContext, isEmitter } from './emit-in.js';
 import { mayAccumulate } from './may-accumulate.js';
 
-/** What the operators behind one `observe` need of their node. */
+/** The context operations that a guarded pipeline needs, for one `observe` call. */
 export interface PipelineContexts {
-  /** Enters the context of no user. */
+  /** Enters the empty context, which belongs to no request. */
   readonly leave: EnterContext;
-  /** Called in the context of a subscriber. The result says whether a value that arrives in the current context may stay in it. */
+  /**
+   * Call it in the context of a subscriber. The returned check says whether a value may be processed in the context in
+   * which it arrives.
+   */
   createCheck(): (value: unknown) => boolean;
 }
 
-/** What RxJS gives to `lift`. */
+/** The operator object that RxJS passes to `lift`. */
 interface Operator {
   call(subscriber: Subscriber<unknown>, source: Observable<unknown>): TeardownLogic;
 }
@@ -22,8 +25,14 @@ interface Operator {
 const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
 
 /**
- * `source` emits each value in its own context. The result keeps that true through the operators that are piped onto it, and uses no
- * context where it cannot be sure. `isOperand` says that an operator gets the result, so even a plain observer may lead to a queue.
+ * Propagates request contexts through an RxJS pipeline. `source` emits each value in the context of that value's
+ * request. An operator that queues or combines values, such as `concatMap`, would process one request's value in
+ * another's context, and so leak `meta` between users.
+ *
+ * The result overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A value keeps its context
+ * where it is certain which input caused it, and otherwise gets the empty context.
+ *
+ * `isOperand` means that the result is passed to an operator, so even a plain observer may lead to a queue.
  */
 export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContexts, isOperand = false): Observable<T> {
   const blind = new Observable<T>((subscriber) => source.subscribe(emitIn(subscriber, contexts.leave)));
@@ -31,11 +40,12 @@ export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContex
   const guarded = new Observable<T>();
   sources.set(guarded, source);
   return Object.assign(guarded, {
-    // A Subject, or the subscriber of a function such as `merge`, leads to operators that nobody watches.
+    // A Subject, or the subscriber of a function such as `merge`, leads to unguarded operators, so it gets the empty
+    // context.
     subscribe: (...input: [Partial<Observer<T>>?]) => (isSubscriber(input[0]) ? blind : plain).subscribe(...input),
     forEach: (next: (value: T) => void) => plain.forEach(next),
     lift(this: Observable<unknown>, operator: Operator): Observable<unknown> {
-      // `multicast` copies this method, and `refCount` needs that very Observable as its source.
+      // `multicast` copies this method to another Observable, and `refCount` needs exactly that one as its source.
       if (this !== guarded) return new Observable((subscriber) => operator.call(subscriber, this));
       const stage: Stage = { source, operator, contexts, arriving: undefined };
       const watched = new Observable((subscriber) => new OperatorWatch(stage, subscriber).start());
@@ -56,34 +66,62 @@ interface Stage {
   readonly source: Observable<unknown>;
   readonly operator: Operator;
   readonly contexts: PipelineContexts;
-  /** It gets no context, because anything that it touches may contain earlier values. Known from its first subscription. */
+  /**
+   * True if the operator may mix earlier values into its output, like `scan`, and so always runs in the empty context.
+   * Determined at its first subscription.
+   */
   accumulates?: boolean;
-  /** The value that it is being given now. All subscriptions see it, because `share` passes the input of one on to the others. */
+  /**
+   * The input value that the operator is handling now. All subscriptions see it, because `share` passes the input of
+   * one on to the others.
+   */
   arriving: { readonly value: unknown; readonly enter: EnterContext } | undefined;
 }
 
 /** A value of the source or of an inner Observable, while the operator handles it. */
 interface Cause {
   readonly enter: EnterContext;
-  /** It has led to an output or an inner subscription. */
+  /** True once the value has led to an output or an inner subscription. */
   isAnswered: boolean;
 }
 
-/** Chooses the contexts for one subscription of one operator. RxJS does not tell which operator it is, so its behaviour decides. */
+/**
+ * Chooses the async contexts for one subscription of one operator. RxJS does not reveal which operator it is, so this
+ * class intercepts its input, its output and its inner subscriptions, and infers the behaviour.
+ *
+ * - An output that is identical to the current input gets that input's context.
+ * - Any other output gets the context of its `Cause`: the value being handled, or the one that started the inner
+ *   Observable.
+ * - Once the operator may be holding a value (`#mayHold`), causes are no longer reliable, and such outputs get the
+ *   empty context.
+ *
+ * Invariant: `#mayHold` and `#feedsSubjects` only change from false to true. In an uncertain case a context is dropped
+ * rather than guessed.
+ */
 class OperatorWatch {
   readonly #stage: Stage;
   readonly #leave: EnterContext;
   readonly #isOwn: (value: unknown) => boolean;
   readonly #destination: Subscriber<unknown>;
   readonly #output: Subscriber<unknown>;
-  /** What each subscriber of the operator listens to. */
+  /** Whether each subscriber of the operator listens to the source or to an inner Observable. */
   readonly #roles = new WeakMap<object, 'source' | 'inner'>();
+  /** The value that the operator is handling synchronously now, if any. */
   #cause: Cause | undefined;
-  /** For its other sources. While it starts, this is the subscriber's context, in which `mergeWith` must subscribe to them. */
+  /**
+   * Context for inner subscriptions that no value has caused. During `start` it is the subscriber's, in which
+   * `mergeWith` must subscribe to its other sources. Afterwards it is the empty context.
+   */
   #enterUnowned = captureEntry();
-  /** It may have a value of another user: one that it has not answered, or one of a second source. */
+  /**
+   * True once the operator may be holding a value of another request: one that caused no output, or one from a second
+   * source.
+   */
   #mayHold = false;
-  /** It feeds Subjects, as `groupBy`, `window` and `connect` do. Their operators run inside its input. */
+  /**
+   * True if the operator feeds Subjects, as `groupBy`, `window` and `connect` do. Their unguarded operators run while
+   * it handles an input, so inputs get the empty context.
+   */
   #feedsSubjects = false;
 
   constructor(stage: Stage, destination: Subscriber<unknown>) {
@@ -98,7 +136,8 @@ class OperatorWatch {
     const { source, operator } = this.#stage;
     const output = this.#output;
     const add = output.add.bind(output);
-    // Each subscriber that an operator makes adds itself to the output.
+    // Each subscriber that an operator creates adds itself to the output as a teardown, so intercepting `add` finds
+    // them all.
     output.add = (teardown) => {
       if (isSubscriber(teardown) && !this.#roles.has(teardown)) {
         this.#stage.accumulates ??= mayAccumulate(teardown);
@@ -109,7 +148,8 @@ class OperatorWatch {
     this.#roles.set(output, 'source');
     const enterSubscriber = this.#enterUnowned;
     const input = new Observable((subscriber) => {
-      // Only `groupBy` sets this field. It shows its first group too late, while it already handles a value.
+      // Only `groupBy` sets this field. Detecting it by its first group would be too late, because it is then already
+      // handling a value.
       const isGrouping = readField(subscriber, 'shouldUnsubscribe') !== undefined;
       if (isGrouping || !this.#roles.has(subscriber)) this.#feedsSubjects = true;
       this.#roles.set(subscriber, 'source');
@@ -121,7 +161,7 @@ class OperatorWatch {
         ),
       );
       this.#roles.set(gate, 'source');
-      // `retry` subscribes again, from the context of an error.
+      // Restore the subscriber's context, because `retry` resubscribes from the context of an error.
       enterSubscriber(() => source.subscribe(gate));
     });
     add(operator.call(output, input));
@@ -150,12 +190,15 @@ class OperatorWatch {
     }
   }
 
-  /** The end of an inner Observable starts the next value of a queue, and another user's value may cancel it. */
+  /**
+   * Intercepts an inner subscription. Its end and its unsubscription get a context too, because the end starts the next
+   * queued value, and a value of another request may cancel it.
+   */
   #watchInner(inner: Subscriber<unknown>): void {
     this.#roles.set(inner, 'inner');
     const owner = this.#cause;
     if (owner !== undefined) owner.isAnswered = true;
-    // What an operator subscribes to while it starts may lead to its source, whose values have their own contexts.
+    // Skip subscriptions made during `start`: they may lead to the source, whose values have their own contexts.
     if (owner !== undefined || this.#enterUnowned === this.#leave) guardUpstream(inner, this.#stage.contexts);
     const findEntry = (): EnterContext => {
       if (owner === undefined) return this.#enterUnowned;
@@ -188,12 +231,14 @@ class OperatorWatch {
 const guardedSubscribers = new WeakSet<object>();
 
 /**
- * Guards the operators of an inner Observable, whose subscribers each add themselves to the next one. A source that several events share, such as
- * a pending `shareReplay`, notifies them all as one user. They then run in no context, unless that user has subscribed them.
+ * Guards the operator chain of an inner Observable, in which each subscriber adds itself to the next one downstream. A
+ * source that several events share, such as a pending `shareReplay`, notifies all its subscribers in the context of one
+ * request. Subscribers of other requests then run in the empty context.
  */
 export function guardUpstream(last: Subscriber<unknown>, contexts: PipelineContexts): void {
   guardedSubscribers.add(last);
-  // A subscriber adds itself in its constructor, so it shows only later that it is an emitter, behind which other rules hold.
+  // A subscriber adds itself in its constructor, before `emitIn` can mark it as an emitter, so `add` checks again.
+  // Subscribers upstream of such an emitter are not guarded.
   const wasEmitter = isEmitter(last);
   const add = last.add.bind(last);
   last.add = (teardown) => {
@@ -214,7 +259,7 @@ function guardSubscriber(subscriber: Subscriber<unknown>, contexts: PipelineCont
   }
 }
 
-/** Not by `instanceof`, because a bundle may have its own copy of RxJS. */
+/** Avoids `instanceof`, because a bundle may have its own copy of RxJS. */
 function isSubscriber(value: unknown): value is Subscriber<unknown> {
   return typeof readField(value, 'next') === 'function' && typeof readField(value, 'unsubscribe') === 'function';
 }

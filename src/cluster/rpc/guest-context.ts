@@ -7,8 +7,9 @@ import type { Member, Membership } from '../membership/api.js';
 import type { SharedTable, TableChange, Tables } from '../table/api.js';
 
 /**
- * The cluster from the view of a guest: one member, its host, with the services of that host. All of it is known before the first call, so a guest needs
- * neither gossip nor tables, and it makes calls with the same code as a node.
+ * Stub membership and tables for a guest, which sees one member, its host, and that host's services. They are known
+ * before the first call, so a guest needs neither gossip nor replicated tables, yet makes calls with the same code as a
+ * node.
  */
 export class GuestContext {
   readonly membership: Membership;

@@ -1,31 +1,34 @@
 import { lentBytesMax } from '../../io/codec/api.js';
 import { ByteBlock, sharedBytesMax } from './byte-block.js';
 
-/** When the unused copies take more memory than this, all of them are left to the garbage collector. */
+/** Maximum memory of the unused buffers. Above it, the whole pool is left to the garbage collector. */
 const spareBytesMax = 2_097_152;
-/** About the heap of one `Uint8Array`. */
+/** Approximate heap size of one `Uint8Array` object. */
 const viewBytes = 100;
 
-/** Makes copies of bytes that are sent, and uses them again. New memory for each call costs much more than the copying. */
+/** A pool of buffers for copies of outgoing bytes. Allocating for each call costs much more than the copying. */
 export class InputCopies {
   readonly #block = new ByteBlock();
-  /** The unused copies by their space. */
+  /** Unused buffers by capacity. */
   readonly #spare = new Map<number, Uint8Array[]>();
-  /** The list that was used last. Most programs send many inputs of one length. */
+  /**
+   * Cache of the last used list of `#spare`, for the capacity `#lastSpaceBytes`. Most programs send many inputs of one
+   * length.
+   */
   #last: Uint8Array[] = [];
   #lastSpaceBytes = -1;
   #spareBytes = 0;
 
   copy(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
-    // Not `slice`: that of a Buffer is no copy.
+    // Not `slice`, which does not copy a Buffer.
     if (length > lentBytesMax) return new Uint8Array(bytes);
     const copy = this.#take(length);
     copy.set(bytes);
     return copy;
   }
 
-  /** Takes a result of `copy` back, at most once. Nothing may read it afterwards. */
+  /** Returns a result of `copy` to the pool, at most once. Nothing may read it afterwards. */
   release(copy: Uint8Array): void {
     if (copy.length > lentBytesMax) return;
     if (this.#spareBytes > spareBytesMax) {
@@ -58,7 +61,10 @@ export class InputCopies {
   }
 }
 
-/** A short copy only serves its own length, because another view of its memory costs as much as a new copy. */
+/**
+ * The capacity class for a length. A short buffer is reused only for the same length, because a new view costs as much
+ * as a new copy.
+ */
 function toSpaceBytes(length: number): number {
   return length <= sharedBytesMax ? length : Math.ceil(length / sharedBytesMax) * sharedBytesMax;
 }

@@ -5,7 +5,10 @@ import type { SharedTable, TableChange } from '../table/api.js';
 import { instanceKey, readInstance, toInstance, writeInstance } from './instance-row.js';
 import type { Registration } from './serving/registration.js';
 
-/** All instances of all services in the cluster, this node's own among them. Each node has a copy. */
+/**
+ * A node's index of all service instances in the cluster, including its own. It is built from the replicated table
+ * `services`.
+ */
 export class InstanceDirectory {
   readonly #self: NodeId;
   readonly #table: SharedTable;
@@ -13,13 +16,13 @@ export class InstanceDirectory {
   /** Instances by service, then by node and instance id. */
   readonly #services = new Map<string, Map<string, ServiceInstance>>();
   readonly #unlisten: Unlisten;
-  /** Grows with each instance that comes or goes, before a listener hears of it. */
+  /** Incremented whenever an instance is added or removed, before the listeners are notified. */
   changeCount = 0;
   readonly #malformed: () => void;
 
   /** `malformed` is called for each entry of another node that cannot be read. */
   constructor(self: NodeId, table: SharedTable, malformed: () => void) {
-    // A copy: the epoch of `self` may change, and these keys must not.
+    // Copied, because the epoch of `self` may change, and the keys of this node's instances must not.
     this.#self = { name: self.name, epoch: self.epoch };
     this.#table = table;
     this.#malformed = malformed;
@@ -29,7 +32,7 @@ export class InstanceDirectory {
     }
   }
 
-  /** Grows with each registration that is added or removed here. */
+  /** Revision of this node's rows. It increases with each local registration that is added or removed. */
   get revision(): number {
     return this.#table.revision;
   }

@@ -5,22 +5,22 @@ import { isServiceWord } from './contract.js';
 import type { Registration } from './serving/registration.js';
 
 /**
- * Entries of the table `services`: key `service/instance`, value JSON
- * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k?: 1 if it keeps answers }`.
+ * Format of the rows of the table `services`. The key is `service/instance`, and the value is JSON:
+ * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k?: 1 }`.
+ * `k` is set if the instance stores responses for idempotency keys.
  */
 
-/** Most methods and tags that are read from an entry. */
+/** Maximum number of methods that are read from a row. */
 const methodsMax = 512;
 const tagsMax = 64;
 
 const kinds: readonly MethodKind[] = ['call', 'stream', 'channel', 'one-way'];
 
-/** The key of an instance. */
 export function instanceKey(service: string, id: string): string {
   return `${service}/${id}`;
 }
 
-/** The entry of an instance. */
+/** Encodes the row of an instance. */
 export function writeInstance(registration: Pick<Registration, 'contract' | 'tags' | 'keepsAnswers'>): Uint8Array {
   const { description } = registration.contract;
   const methods = Object.entries(description.methods).map(
@@ -30,7 +30,7 @@ export function writeInstance(registration: Pick<Registration, 'contract' | 'tag
   return textToBytes(JSON.stringify(registration.keepsAnswers ? { ...row, k: 1 } : row));
 }
 
-/** Reads an entry of another node. Returns `undefined` when it is malformed or of a later format. */
+/** Decodes a row of another node. Returns `undefined` if it is malformed or of a later format. */
 export function readInstance(node: NodeId, key: string, value: Uint8Array): ServiceInstance | undefined {
   const [name = '', id = ''] = key.split('/');
   const row = parse(value);
@@ -69,7 +69,7 @@ function readMethods(value: unknown): Readonly<Record<string, MethodDescription>
   for (const [name, parts] of Object.entries(value).slice(0, methodsMax)) {
     const [kindNumber, idempotent, raw]: readonly unknown[] = Array.isArray(parts) ? parts : [];
     const kind = kinds[Number(kindNumber)];
-    // A kind that only later builds have. Contracts of this build cannot have such a method.
+    // Skip a kind that only later releases have. Contracts of this release cannot have such a method.
     if (kind === undefined || !isServiceWord(name)) continue;
     methods[name] = { kind, idempotent: idempotent === 1, raw: raw === 1 };
   }

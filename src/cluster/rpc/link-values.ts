@@ -11,15 +11,19 @@ import { flagDefinitions } from './call-metadata.js';
 import { InputCopies } from './input-copies.js';
 
 /**
- * Finds the codec for the values of calls on each link. With a lane codec a value may refer to definitions that were sent before. On a link
- * the calls themselves cannot carry definitions, because a call may be overtaken, cancelled before it is sent, or repeated on another link.
- * So each side sends its definitions in separate requests, and uses only those that the peer has confirmed on this link. Until then
- * values are self-contained, and also for peers that refuse definitions. A new link starts without definitions.
+ * Provides the codec for call values on each link.
+ *
+ * A `LaneCodec` shortens values by referring to *definitions* that were sent earlier. Calls cannot carry definitions
+ * themselves, because a call may be overtaken, cancelled before it is sent, or retried on another link. So each side
+ * sends its definitions in separate requests, and uses only those that the peer has confirmed on this link. Until then,
+ * and for peers that reject definitions, values are self-contained. A new link starts without definitions.
  */
 export class LinkValues {
   readonly #codec: Codec;
   readonly #lane: LaneCodec | undefined;
+  /** Encoder shared by the links whose peer has all capabilities of the codec. */
   readonly #full: LaneEncoder | undefined;
+  /** Encoder without optional capabilities, shared by all other links. */
   readonly #basic: LaneEncoder | undefined;
   readonly #readHeapLimit: (() => number) | undefined;
   readonly #byLink = new WeakMap<Link, LinkCodec>();
@@ -34,7 +38,10 @@ export class LinkValues {
     this.#basic = this.#lane?.createEncoder(new Set());
   }
 
-  /** The codec for a call on a link. `codec` is that of the method; special ones, as for raw bytes, stay as they are. */
+  /**
+   * The codec for a call on a link. `codec` is that of the method; a special one, such as the raw codec, is returned
+   * unchanged.
+   */
   codecFor(link: Link, codec: Codec): Codec {
     if (codec !== this.#codec || this.#lane === undefined || link.peer.role === 'stock') return codec;
     if (link === this.#lastLink && this.#last !== undefined) return this.#last;
@@ -62,7 +69,10 @@ export class LinkValues {
   }
 }
 
-/** The codec for calls on one link, in both directions. */
+/**
+ * The codec for calls on one link, in both directions. It is also the sink of the request that sends definitions, of
+ * which at most one is in flight.
+ */
 export class LinkCodec implements Codec, StreamSink {
   readonly name: string;
   readonly #link: Link;
@@ -71,10 +81,14 @@ export class LinkCodec implements Codec, StreamSink {
   readonly #decoder: LaneDecoder;
   /** Number of our definitions that the peer has confirmed. */
   #confirmed = 0;
-  /** The number that it will have when the current request is answered; 0 without a request. */
+  /** The value that `#confirmed` gets when the request in flight succeeds. 0 if there is none. */
   #offered = 0;
+  /** Number of failed definition requests. From `failuresMax` on, all values are self-contained. */
   #failures = 0;
-  /** How many more values are encoded into lent memory. Short values alone are faster without it. */
+  /**
+   * How many more values are encoded into the encoder's reusable ("lent") buffer. With only short values, encoding is
+   * faster without it.
+   */
   #lentLeft = 0;
 
   constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
@@ -96,7 +110,7 @@ export class LinkCodec implements Codec, StreamSink {
     return this.#encode(value, this.#lentLeft > 0);
   }
 
-  /** Takes a result of `encode` back, at most once. Nothing may read it afterwards. */
+  /** Returns a result of `encode` to the pool, at most once. Nothing may read it afterwards. */
   release(bytes: Uint8Array): void {
     if (isMedium(bytes)) copies.release(bytes);
   }
@@ -127,13 +141,15 @@ export class LinkCodec implements Codec, StreamSink {
     return isView ? Uint8Array.prototype.slice.call(value) : value;
   }
 
-  /** See `LaneDecoder.decodeInSlices`. */
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
     const work = this.#decoder.decodeInSlices?.(bytes);
     return work === undefined ? this.decode(bytes) : yield* work;
   }
 
-  /** Converts the result of `encode` so that every link can carry it. The program may have changed the value itself since then. */
+  /**
+   * Re-encodes a result of `encode` without references to definitions, so that any link can carry it. It starts from
+   * the bytes, because the program may have mutated the value since.
+   */
   toSelfContained(bytes: Uint8Array): Uint8Array {
     if (isSelfContained(bytes)) return bytes;
     const decoder = this.#lane.createDecoder();
@@ -149,7 +165,7 @@ export class LinkCodec implements Codec, StreamSink {
     for (let index = from; reader.remaining > 0; index += 1) {
       const definition = reader.block(reader.remaining);
       const { definitionCount } = this.#decoder;
-      // Definitions come again when an answer was lost.
+      // Skip known definitions. They are resent if the response was lost.
       if (index < definitionCount) continue;
       if (index > definitionCount || !this.#decoder.define(definition)) return false;
     }
@@ -157,7 +173,7 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   onNext(): void {
-    // Only the end of the answer matters.
+    // Only the end of the response matters.
   }
 
   onComplete(): void {
@@ -172,11 +188,11 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   onCredit(): void {
-    // The request is all that is sent.
+    // Nothing is sent after the request.
   }
 
   onCancel(): void {
-    // As above.
+    // Nothing is sent after the request.
   }
 
   /** Sends the definitions that the peer has not confirmed. When the link is full, the next value retries. */
@@ -202,24 +218,29 @@ export class LinkCodec implements Codec, StreamSink {
   }
 }
 
-/** Too long to share a block, and short enough that a link copies it. */
+/** True for bytes that are too long to share a block, but short enough that a link copies them when sending. */
 function isMedium({ length }: Uint8Array): boolean {
   return length > sharedBytesMax && length <= lentBytesMax;
 }
 
-/** After a medium value, this many more are expected to be like it. */
+/**
+ * Number of values that use the reusable buffer after a medium-sized one, since similar values are likely to follow.
+ */
 const lentValues = 16;
 
-/** Shared by all links, so that their number does not multiply the unused memory. */
+/** Buffer pool. All links share it, so that idle memory does not grow with their number. */
 const copies = new InputCopies();
 
-/** After this number of failures no more definitions are sent. A peer that answers `invalid` counts as all of them. */
+/**
+ * Number of failed requests after which no more definitions are sent. An `invalid` response reaches the limit
+ * immediately.
+ */
 const failuresMax = 8;
 
-/** Length of the metadata of such a request: version and flags. */
+/** Length of the metadata of a definitions request: version and flags. */
 const definitionsHeadBytes = 2;
 
-/** Says whether a request of another node has definitions in it, and not a call. */
+/** Returns true if another node's request carries definitions rather than a call. */
 export function bringsDefinitions(payload: PayloadView): boolean {
   return (
     payload.metadataLength === definitionsHeadBytes && payload.bytes[payload.metadataStart + 1] === flagDefinitions

@@ -9,15 +9,19 @@ import { switchScan } from 'rxjs/internal/operators/switchScan';
 import { SafeSubscriber, Subscriber } from 'rxjs/internal/Subscriber';
 import { readCallSites } from '../../io/nodejs/read-call-sites.js';
 
-/** Enough to reach the operator through the constructors of its subscriber, and too few to reach the next operator. */
+/**
+ * Number of stack frames to read: enough to reach the operator through the constructors of its subscriber, but not the
+ * next operator.
+ */
 const framesMax = 15;
 const operatorFile = /[/\\]internal[/\\]operators[/\\](\w+)\.js:/;
 const accumulatingFiles = new Set(['scanInternals', 'mergeScan', 'switchScan']);
 let accumulatingSites: ReadonlySet<string> | undefined;
 
 /**
- * Says whether an operator may be `scan`, `mergeScan` or `switchScan`, whose outputs contain earlier values. They behave exactly like `map`,
- * `mergeMap` and `switchMap`, so only the stack tells them apart. Call it from `add`, while the operator creates its first subscriber.
+ * Returns true if an operator may be `scan`, `mergeScan` or `switchScan`, whose outputs contain earlier values. From
+ * outside they behave exactly like `map`, `mergeMap` and `switchMap`, so only the call stack distinguishes them. Call
+ * it from `add`, while the operator creates its first subscriber.
  */
 export function mayAccumulate(subscriber: object): boolean {
   const sites = readSites();
@@ -29,6 +33,9 @@ export function mayAccumulate(subscriber: object): boolean {
   return sites.some((site) => known.has(site));
 }
 
+/**
+ * Finds the call sites that occur when an accumulating operator subscribes, but not when its plain counterpart does.
+ */
 function findAccumulatingSites(): ReadonlySet<string> {
   const plain = new Set([map(nothing), mergeMap(nothing), switchMap(nothing)].flatMap(probe));
   const all = [scan(nothing), mergeScan(nothing, 0), switchScan(nothing, 0)].flatMap(probe);

@@ -17,15 +17,21 @@ import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
 /** One run of a handler of the program. */
 export interface HandlerRun
   extends Pick<HandlerContext, 'kind' | 'name' | 'input' | 'headers'>, Partial<Pick<HandlerContext, 'method' | 'key'>> {
-  /** Missing if nobody waits for the handler. */
+  /** Deadline and cancellation of the handler. Undefined if no caller waits for it. */
   readonly limit?: WorkLimit | undefined;
-  /** The code of a generator or an Observable runs when its items are read. So their reader is told the context of the handler. */
+  /**
+   * Receives the handler's async context. The code of a generator or an Observable runs only when its items are read,
+   * so the reader must enter that context.
+   */
   readonly reader?: { handlerContext?: AsyncContext | undefined };
-  /** It was stored in another cluster, so its `meta` does not count. */
+  /** True if the input was stored in another cluster. Its `meta` is then ignored. */
   readonly isForeign?: boolean;
 }
 
-/** Gives each handler of the program its context and its middleware, and passes the context on. Only a node that has asked for it has one. */
+/**
+ * Implements context propagation: runs each handler of the program in its request context and through the middleware,
+ * and adds the context to what the handler sends. It exists only on a node with the option `context` or `middleware`.
+ */
 export class NodeContexts implements Contexts {
   readonly observed: ObservedContexts;
   readonly #scope: CallScope;
@@ -60,7 +66,10 @@ export class NodeContexts implements Contexts {
     return (event) => this.observed.restore(event, () => work(event));
   }
 
-  /** Runs a handler in the context that has arrived. Nothing of the context around it counts, so that one node behaves like two. */
+  /**
+   * Runs a handler in the context that its headers carry. The surrounding context is ignored, so that a local sender
+   * behaves like a remote one.
+   */
   handle(run: HandlerRun, handler: () => unknown): unknown {
     const { headers, limit, reader } = run;
     const context = new OpenContext(run.isForeign === true ? noTexts : readMeta(headers), limit ? [limit] : []);
@@ -68,13 +77,17 @@ export class NodeContexts implements Contexts {
       if (reader !== undefined) reader.handlerContext = captureContext();
       return handler();
     };
-    // In a copy, `enterWith` reaches neither a sender on this node nor its next handler.
+    // Run in a copy of the async context, so that an `enterWith` in the handler affects neither a local sender nor the
+    // next handler.
     return captureContext().runInAsyncScope(() =>
       this.#scope.runInTrace(headers, () => this.#enter(0, run, context, work)),
     );
   }
 
-  /** Runs a built-in handler. It may work for many requests at once, so it must not pass on the context of one. */
+  /**
+   * Runs a built-in handler without a context. It may work for many requests concurrently, so it must not propagate the
+   * context of one.
+   */
   leave<Result>(work: () => Result): Result {
     return this.#scope.context === undefined ? work() : this.#scope.runIn(undefined, work);
   }
@@ -86,7 +99,10 @@ export class NodeContexts implements Contexts {
     return this.handle({ kind: 'call', name, method, input, headers, limit: call, reader: call }, () => next(input));
   };
 
-  /** Shows `meta` to the interceptors of clients. Otherwise a cache would give one tenant the answer for another. */
+  /**
+   * Adds `meta` to the headers before the program's client interceptors run. Otherwise a caching interceptor could give
+   * one tenant the response for another.
+   */
   readonly showMeta: ClientInterceptor = (call, next) => {
     if (isSystemService(call.service) || !areSound(call.options)) return next(call);
     return next({ ...call, options: this.addMeta(call.options) });
@@ -106,17 +122,19 @@ export class NodeContexts implements Contexts {
     return headers === options.headers || !isSmall(headers ?? noTexts) ? options : { ...options, headers };
   }
 
-  /** The headers for what takes none from the program; `undefined` if there is nothing to pass on. */
+  /**
+   * The context headers for an operation that has no `headers` option. `undefined` if there is nothing to propagate.
+   */
   findHeaders(): Texts | undefined {
     return this.addHeaders<{ readonly headers?: Texts }>({}).headers;
   }
 
-  /** The signal for work that the running code waits for. */
+  /** Combines `own` with the signal of the current context, for work that the running code waits for. */
   joinSignal(own: AbortSignal | undefined): AbortSignal | undefined {
     return this.#scope.context === undefined ? own : this.#scope.context.joinSignal(own);
   }
 
-  /** The timeout for such work. */
+  /** Caps a timeout at the time that the current context has left. */
   limitMs(askedMs: number): number {
     const leftMs = this.#scope.context?.remainingMs() ?? Infinity;
     return leftMs < askedMs ? leftMs : askedMs;
@@ -149,7 +167,7 @@ export class NodeContexts implements Contexts {
   }
 }
 
-/** `node.context` without the option. */
+/** The value of `node.context` when context propagation is disabled. */
 export const noContexts: Contexts = {
   current: () => undefined,
   run: refuseContext,
@@ -181,7 +199,7 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
   };
 }
 
-/** Rules and edges need some space in the headers too. */
+/** True if the headers leave room for those that rules and edges add. */
 function isSmall(headers: Texts): boolean {
   const entries = Object.entries(headers);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024;

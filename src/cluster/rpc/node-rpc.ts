@@ -65,36 +65,59 @@ import type { ServedCall, ServingContext } from './serving/served-call.js';
 import { TurnClock } from './turn-clock.js';
 import { inSubscriberContext } from './emit-in.js';
 
-/** What the calls of a node need. */
 export interface NodeRpcDeps {
   readonly links: Links;
   readonly tables: Tables;
   readonly membership: Membership;
   readonly clock: Clock;
   readonly random: Random;
-  /** For nodes. */
+  /** Codec for calls between nodes. */
   readonly codec: Codec;
-  /** For RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default. */
+  /**
+   * Codecs for RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default.
+   */
   readonly foreignCodecs: readonly Codec[];
-  /** Without them, RSocket clients that act as accounts may call nothing, and the calls of edges are not counted. */
+  /**
+   * Permissions and quotas of accounts. If undefined, RSocket clients that act as accounts may call nothing, and the
+   * calls of edges are not counted.
+   */
   readonly accounts?: LinkAccounts;
   /** See the node option `rsocketForwarding`. */
   readonly forwardsClients?: boolean | undefined;
-  /** Counts what handlers hold for callers that have gone, and for logins that read their items. @defaultValue nothing is counted */
+  /**
+   * Accounts the memory that handlers hold for callers that have gone, and for logins that read their items. @defaultValue
+   * nothing is counted
+   */
   readonly usage?: ServingContext['usage'];
   /** How the metadata of calls is written. @defaultValue as between nodes */
   readonly routes?: CallRoutes;
-  /** For a client of one RSocket server: its reason for the end of the connection. @defaultValue errors give none */
+  /**
+   * For a client of a single RSocket server: returns the server's reason for closing the connection. @defaultValue
+   * errors give none
+   */
   readonly findServerEnd?: CallingContext['findServerEnd'];
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
-  /** The bytes of the heap at which the process ends. Values from accounts may take a part of them. */
+  /** Returns the heap limit of the process in bytes. A decoded value from an account may take only a fraction of it. */
   readonly readHeapLimit?: () => number;
   readonly metrics: Metrics;
   readonly logger: Logger;
 }
 
-/** Makes and serves the calls of one node. */
+/**
+ * The RPC layer of one node, behind the public `RpcManager`. It wires together three parts: `InstanceDirectory` (which
+ * node serves what), `RpcClients` (outgoing calls) and `RpcServer` (incoming calls). `start` subscribes to link and
+ * membership events, which update the instances that clients can select.
+ *
+ * A graceful shutdown uses these steps:
+ * - `drain` or `withdraw` removes this node's instances from the replicated table, and waits until the peers know it.
+ *   `drain` covers only the program's services.
+ * - `refuse` rejects new calls as not executed, so that callers can retry elsewhere.
+ * - `finish` waits for the running handlers, and ends their calls at the timeout.
+ * - `stop` fails the remaining calls in both directions. It is final and idempotent.
+ *
+ * Invariant: every unfinished outgoing call is reachable from `#calling.active`, so `stop` leaves no caller waiting.
+ */
 export class NodeRpc implements RpcManager, Startable {
   readonly partName: string = 'rpc';
   readonly contexts: NodeContexts | undefined;
@@ -104,7 +127,10 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #scope: CallScope;
   readonly #table: SharedTable;
   readonly #directory: InstanceDirectory;
-  /** Features ask for the instances of their contract for each batch that they send. */
+  /**
+   * Cache for `instances(contract)`, valid while the directory's `changeCount` is unchanged. Features query it for each
+   * batch that they send.
+   */
   readonly #usable = new WeakMap<
     ServiceContract,
     { readonly changeCount: number; readonly instances: readonly ServiceInstance[] }
@@ -114,13 +140,16 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #calling: CallingContext;
   readonly #registrations = new Map<Registration, ServiceContract>();
   readonly #clients: RpcClients;
+  /** Set while `finish` waits. Called when the last served call ends. */
   #whenIdle: (() => void) | undefined;
+  /** Listener of `drain`, called whenever a served call or a late handler ends. */
   #onProgress: (() => void) | undefined;
   #unlisten: Unlisten[] = [];
+  /** Number of late handlers: those that still run although their call has ended. */
   #lateCount = 0;
   #stopped = false;
 
-  /** `middleware` switches contexts on, also if it is empty. */
+  /** Passing `middleware`, even an empty list, enables context propagation. */
   constructor(deps: NodeRpcDeps, options: RpcOptions = {}, middleware?: readonly Middleware[]) {
     this.#deps = deps;
     const resolved = resolveRpcOptions(options);
@@ -185,7 +214,7 @@ export class NodeRpc implements RpcManager, Startable {
     );
   }
 
-  /** Unfinished calls that this node has made and that it serves. Both are 0 when nothing runs. */
+  /** Numbers of unfinished calls that this node has made and is serving. */
   get inFlight(): { readonly made: number; readonly served: number } {
     const made = this.#calling.active.all().reduce((count, one) => count + one.callCount, 0);
     return { made, served: this.#serving.active.size };
@@ -333,7 +362,10 @@ export class NodeRpc implements RpcManager, Startable {
     });
   }
 
-  /** For the program's services. `onProgress` is called when a call or a handler has ended. */
+  /**
+   * Returns the controls for draining the program's services. `onProgress` is called when a call or a handler has
+   * ended.
+   */
   drain(onProgress: () => void): CallDrain {
     this.#onProgress = onProgress;
     return {
@@ -379,7 +411,8 @@ export class NodeRpc implements RpcManager, Startable {
 
   async #withdrawFromPeers(timeoutMs: number): Promise<void> {
     const own = [...this.#registrations.keys()].filter(({ contract }) => !isSystemService(contract.name));
-    // They stay in this node's directory: its running handlers may call them, and the other nodes may stop too.
+    // Remove only the table rows. The instances stay in the local directory, because running handlers may call them,
+    // and the other nodes may be stopping too.
     for (const { contract, id } of own) this.#table.remove(instanceKey(contract.name, id));
     this.#clients.leave();
     if (own.length > 0) await waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));

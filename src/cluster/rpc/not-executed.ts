@@ -1,6 +1,9 @@
 import { ClusterError, notRun } from '../../base/errors.js';
 
-/** Global, because a program may have loaded this package twice. It is not sent, so the error of a nested call never has it. */
+/**
+ * Marks the errors of `notExecuted`. The symbol is global, because a program may have loaded this package twice. It is
+ * not sent, so the error of a nested call never has it.
+ */
 const mark = Symbol.for('scalebus.not-executed');
 
 /**
@@ -11,7 +14,10 @@ export function notExecuted(cause: unknown): ClusterError {
   return Object.defineProperty(notRun(ClusterError.from(cause, 'unavailable')), mark, { value: true });
 }
 
-/** `ran: false` is not enough: a handler may pass such an error on after it has done something. */
+/**
+ * Returns true if `notExecuted` created the error. Checking `ran: false` is not enough, because a handler may rethrow
+ * such an error after it has changed something.
+ */
 export function isNotExecuted(thrown: unknown): boolean {
   return typeof thrown === 'object' && thrown !== null && mark in thrown;
 }

@@ -18,13 +18,21 @@ interface Observed {
   readonly contexts: PipelineContexts;
 }
 
-/** The contexts of the events that a program reads with RxJS. */
+/**
+ * Tracks the request contexts of the events that a program reads with RxJS, for `guardPipeline` and `Contexts.keep`.
+ */
 export class ObservedContexts {
   readonly #scope: CallScope;
   readonly #logger: Logger;
-  /** By identity and not by headers, because the value of a client can look like an event. */
+  /**
+   * The context of each emitted event. It is found by object identity and not by headers, because a client's value can
+   * look like an event.
+   */
   readonly #events = new WeakMap<object, Observed>();
-  /** The empty contexts of the pipelines that have had some `meta` to lose. */
+  /**
+   * The empty contexts of those pipelines that have seen non-empty `meta`. Code that runs in one of them has lost that
+   * `meta`.
+   */
   readonly #lost = new WeakSet<OpenContext>();
   /** The roots of the contexts in which pipelines run. */
   readonly #roots = new WeakSet<OpenContext>();
@@ -35,12 +43,12 @@ export class ObservedContexts {
     this.#logger = logger;
   }
 
-  /** `events` emits in the context of a handler. See `guardPipeline`. */
+  /** Guards the pipeline behind `events`, which emits each event in its handler context. See `guardPipeline`. */
   guard<Event extends object>(events: Observable<Event>): Observable<Event> {
     const empty = new OpenContext(noTexts, []);
     this.#roots.add(empty);
     const outside = runOutside(() => this.#scope.runIn(empty, captureContext));
-    // In a copy, `enterWith` does not reach the next value.
+    // Run in a fresh copy of the async context, so that an `enterWith` does not affect the next value.
     const leave: EnterContext = (work) => outside.runInAsyncScope(captureContext).runInAsyncScope(work);
     const contexts: PipelineContexts = { leave, createCheck: () => this.#createCheck(empty) };
     const noted = new Observable<Event>((subscriber) =>
@@ -56,7 +64,7 @@ export class ObservedContexts {
     return guardPipeline(noted, contexts);
   }
 
-  /** See `Contexts.keep`. */
+  /** Runs work in the context of an observed event. Implements `Contexts.keep`. */
   restore(event: unknown, work: () => unknown): unknown {
     const observed = this.#find(event);
     if (observed === undefined) {
@@ -65,7 +73,8 @@ export class ObservedContexts {
     }
     const result = observed.enter(work);
     if (!isObservable(result) && !isAsyncIterable(result)) return result;
-    // Its work begins with the subscription, and its end starts the next event of a queue.
+    // The result starts its work when it is subscribed, so subscribe in the event's context. Emit in the empty one,
+    // because its end starts the next queued event.
     return new Observable((subscriber) => {
       const last = emitIn(subscriber, observed.contexts.leave);
       guardUpstream(last, observed.contexts);
@@ -73,7 +82,10 @@ export class ObservedContexts {
     });
   }
 
-  /** Called when the program reads or sends a context. A pipeline that does neither has lost nothing. */
+  /**
+   * Warns once if a pipeline has lost its `meta`. Called when the program reads or sends a context, because the loss is
+   * harmless otherwise.
+   */
   warnIfLost(context: OpenContext): void {
     if (this.#hasWarned || !this.#lost.has(context)) return;
     this.#hasWarned = true;
@@ -84,7 +96,11 @@ export class ObservedContexts {
     );
   }
 
-  /** A pipeline that is subscribed for a user or an event may work for that, or for the publisher. And `scan` can bring back an earlier event. */
+  /**
+   * Creates a check that the current `meta` is right for a value. It must equal that of the subscriber, if the pipeline
+   * was subscribed on behalf of a request or an event. It must also equal that of the value, if this is an observed
+   * event, because `scan` can re-emit an earlier one.
+   */
   #createCheck(empty: OpenContext): (value: unknown) => boolean {
     const root = this.#scope.context?.root;
     const isNested = root !== undefined && this.#roots.has(root);

@@ -5,15 +5,18 @@ import type { RequestContext } from './context-types.js';
 export interface WorkLimit {
   readonly signal: AbortSignal | undefined;
   remainingMs(): number;
-  /** Its handler has ended. Timers and sockets carry a context for ever, so from then on the limit does not count. */
+  /**
+   * True once the handler has ended. The limit no longer applies then, because timers and sockets retain their context
+   * indefinitely.
+   */
   readonly isHandled?: boolean;
 }
 
-/** A context as the AsyncLocalStorage holds it. */
+/** The implementation of `RequestContext` that is stored in the AsyncLocalStorage. */
 export class OpenContext implements RequestContext {
   readonly meta: Texts;
   readonly limits: readonly WorkLimit[];
-  /** The outermost context, which is the same in all of one run of a handler. */
+  /** The outermost context. All contexts within one run of a handler share it. */
   readonly root: OpenContext;
   /** The nearest context with `detached`: this one, or one around it. */
   readonly detachedAt: OpenContext | undefined;

@@ -1,12 +1,15 @@
 import { ClusterError } from '../../base/errors.js';
 import type { Link, Stream } from '../link/api.js';
 
-/** Returns the error for a request that is too large for its link. Without this check the other side refuses it after all was sent. */
+/**
+ * Returns the error for a request that is too large for its link. Without this check the peer would reject it only
+ * after it was sent in full.
+ */
 export function findSizeFault(link: Link, metadata: Uint8Array, data: Uint8Array): ClusterError | undefined {
   return metadata.length + data.length > link.payloadMaxBytes ? tooLarge(link, 'the input of a call', data) : undefined;
 }
 
-/** Throws `too-large` for an item or an answer that is too large for its link. */
+/** Throws `too-large` for an item or a response that is too large for its link. */
 export function checkItemSize({ link }: Stream, what: string, data: Uint8Array): void {
   // There is a stream, so a handler was entered.
   if (data.length > link.payloadMaxBytes) throw tooLarge(link, what, data, true);

@@ -1,3 +1,14 @@
+/**
+ * Pumps send the items of a stream or channel under credit-based flow control. The source is what a handler returns, or
+ * the input that a caller passes to a channel. `startPump` chooses a pump by the kind of source:
+ *
+ * - `IteratorPump` pulls from an iterable when there is credit.
+ * - `CreditPump` passes the credit on to a `fromCredit` producer.
+ * - `LossyPump` buffers an Observable, which cannot be slowed down, and applies an overflow policy.
+ *
+ * Invariants: an item is sent only while the target has credit, and items keep their order. A pump ends its target at
+ * most once, by `complete` or `fail`, and sends nothing after that or after `stop`.
+ */
 import type { Observable, Subscription } from 'rxjs';
 import type { CreditRequest, CreditSource } from './credit-source.js';
 import { isObservable } from 'rxjs/internal/util/isObservable';
@@ -9,29 +20,34 @@ import { type LossyPolicy, type LossySource, withOverflow } from './sources.js';
 
 /** Where a pump sends items. None of its methods calls the pump. */
 export interface PumpTarget {
-  /** Items that may be sent now. */
+  /** Number of items that may be sent now. */
   readonly credit: number;
   /** Sends one item. Throws when the item cannot be sent. */
   item(value: unknown): void;
   complete(): void;
   fail(error: unknown): void;
-  /** Items were dropped, as the source's policy says. */
+  /** Reports items that the source's overflow policy has dropped. */
   dropped(count: number): void;
-  /** Checks an item. With `mayWait` it may return a promise. Throws `invalid-value`. */
+  /**
+   * Validates an item and returns the value to send. May return a promise only if `mayWait`. Throws `invalid-value`.
+   */
   check(value: unknown, mayWait: boolean): unknown;
   /** Aborted when the reader wants no more items. */
   readonly signal: AbortSignal;
-  /** The items are the input of a channel. Their first credit may come late, and an error of their source ends the call at once. */
+  /**
+   * True if the items are the input of a channel. The first credit may then come late, and an error of the source ends
+   * the call immediately.
+   */
   readonly isInput?: boolean;
 }
 
 /** Moves items from a source to a target, never more than the target has credit for. */
 export interface Pump {
-  /** The target has credit again. */
+  /** Call it when the target has credit again. */
   credited(): void;
-  /** The reader wants no more items. Closes the source; nothing is sent after it. */
+  /** Closes the source, because the reader has stopped. Nothing is sent afterwards. */
   stop(): void;
-  /** After `stop`: settles when the source has closed. A generator first runs on to its next item. */
+  /** Set by `stop`, and settles when the source has closed. A generator first runs on to its next item. */
   readonly closing?: unknown;
 }
 
@@ -40,7 +56,7 @@ export function startPump(source: unknown, target: PumpTarget): Pump {
   try {
     return createPump(source, target);
   } catch (error) {
-    // The source's own code failed to begin.
+    // The source's own code threw while starting.
     target.fail(error);
     releaseSource(source);
     return stoppedPump;
@@ -58,24 +74,24 @@ function createPump(source: unknown, target: PumpTarget): Pump {
   return stoppedPump;
 }
 
-/** Says whether a source sends by itself, in place of being read. */
+/** Returns true if a source pushes its items rather than being pulled. */
 export function isPushing(source: unknown): boolean {
   return ignoresCredit(source) || isKind<CreditSource<unknown>>(source, 'credit');
 }
 
-/** Says whether a source emits whether or not its items are wanted. */
+/** Returns true if a source emits regardless of credit. */
 export function ignoresCredit(source: unknown): boolean {
   return isObservable(source) || isKind<LossySource<unknown>>(source, 'lossy');
 }
 
-/** Returns what is wrong with a value that should be a source of items. */
+/** Returns the error for a value that is not a source of items. */
 export function findSourceFault(option: string, source: unknown): ClusterError | undefined {
   const isTagged = isKind<CreditSource<unknown>>(source, 'credit') || isKind<LossySource<unknown>>(source, 'lossy');
   if (isTagged || isObservable(source) || isAsyncIterable(source) || isIterable(source)) return undefined;
   return optionError(option, `give ${sourceKinds}`, source);
 }
 
-/** A text is not a source, although it can be iterated: it is meant as one item. */
+/** The valid sources, for error messages. A string is iterable but not a source, because it is meant as one item. */
 const sourceKinds = 'an iterable such as an array, an async iterable, fromCredit() or an Observable';
 
 const stoppedPump: Pump = { credited: () => undefined, stop: () => undefined };
@@ -118,7 +134,10 @@ class IteratorPump implements Pump {
     }
   }
 
-  /** Says whether more may follow. A function of its own, because a waiting loop would keep its last item alive. */
+  /**
+   * Sends the next item, and returns whether more may follow. It is a separate function, because a suspended loop would
+   * keep its last item alive.
+   */
   async #passNext(): Promise<boolean> {
     if (!(await this.#hasCredit())) return false;
     const next = await this.#iterator.next();
@@ -129,7 +148,7 @@ class IteratorPump implements Pump {
       return false;
     }
     const item = await this.#target.check(next.value, true);
-    // The link may be full by now: then the item waits here, not in a queue.
+    // Check the credit again, because the link may have filled up meanwhile. The item then waits here, not in a queue.
     if (!(await this.#hasCredit())) return false;
     this.#target.item(item);
     return true;
@@ -156,7 +175,10 @@ class IteratorPump implements Pump {
     return this.#stopped;
   }
 
-  /** Closes the source. The iterator of a Node stream does not close it when reading has not begun. */
+  /**
+   * Closes the iterator and the source. The iterator of a Node.js stream does not close the stream if reading has not
+   * begun.
+   */
   #release(): void {
     try {
       this.closing = this.#iterator.return?.();
@@ -168,15 +190,16 @@ class IteratorPump implements Pump {
   }
 }
 
-/** Tells a producer how many items are wanted, and refuses more. */
+/** Passes credit on to a `fromCredit` producer, and fails with `overflow` if it sends more. */
 class CreditPump implements Pump, CreditRequest<unknown> {
   readonly #target: PumpTarget;
-  /** Items that came while the link was full. There are never more than were asked for. */
+  /** Items that arrived while the link was full. Never more than were requested. */
   readonly #waiting: unknown[] = [];
-  /** Items that were asked for and have not come yet. */
+  /** Number of items that were requested from the producer and have not arrived. */
   #asked = 0;
   #listener: ((count: number) => void) | undefined;
   #stopped = false;
+  /** True once the producer has completed. The target completes when `#waiting` is empty too. */
   #completed = false;
 
   constructor(source: CreditSource<unknown>, target: PumpTarget) {
@@ -256,8 +279,9 @@ class CreditPump implements Pump, CreditRequest<unknown> {
 }
 
 /**
- * The most items that wait for the first credit of a handler. That credit is the `inputCredit` of another node, which this one does not know,
- * so the limit is far above any sensible value. Beyond it, the policy applies as if there were no credit.
+ * Maximum number of items that wait for the first credit of a handler. That credit is the `inputCredit` of another
+ * node, which this one does not know, so the limit is far above any sensible value. Beyond it, the overflow policy
+ * applies as if there were no credit.
  */
 const earlyItemsMax = 262_144;
 
@@ -267,12 +291,18 @@ class LossyPump implements Pump {
   readonly #policy: LossyPolicy;
   readonly #queue: BoundedQueue<unknown>;
   readonly #subscription: Subscription | undefined;
-  /** The items before the first credit. They are then taken as if they came at that moment, as they do for a handler of this node. */
+  /**
+   * Channel input that was emitted before the first credit; `undefined` afterwards. It is then processed as if it had
+   * just been emitted, which matches the behaviour with a local handler.
+   */
   #early: unknown[] | undefined;
-  /** Ends the target after the items that wait. */
+  /** Set when the source has ended. Ends the target once the queue is empty. */
   #end: (() => void) | undefined;
   readonly #queueMax: number;
-  /** Items that may wait beyond `#queueMax`. What a source emits inside `subscribe`, as `from(rows)` does, is no sign of a slow reader. */
+  /**
+   * Extra queue capacity beyond `#queueMax`, for the items that a source emits inside `subscribe`, as `from(rows)`
+   * does. They are no sign of a slow reader. It shrinks as the queue drains.
+   */
   #spare: number;
   #stopped = false;
 

@@ -9,10 +9,11 @@ import { InputCopies } from './input-copies.js';
 import { LinkCodec } from './link-values.js';
 
 /**
- * The codec of methods with `raw`: bytes as they are. It copies in both directions. A link sends long payloads later, and a retry
- * sends the input again, while the program may use its buffer for something else; received bytes change after the call.
+ * Creates the codec of `raw` methods, which passes bytes through. It copies in both directions. Outgoing bytes are
+ * copied because the program may reuse its buffer before a link or a retry sends them. Incoming bytes are copied
+ * because the receive buffer is overwritten.
  *
- * Short copies share blocks of memory. So a program that keeps one short value keeps 8 KiB in memory.
+ * Short copies share blocks of memory, so a program that retains one short value retains 8 KiB.
  */
 export function createRawCodec(): Codec {
   return new RawCodec();
@@ -30,7 +31,7 @@ export function isRawValue(codec: Codec, value: unknown): value is Uint8Array {
   return codec instanceof RawCodec && value instanceof Uint8Array;
 }
 
-/** Gives a result of `encode` back to its codec, at most once. Nothing may read it afterwards. */
+/** Returns a result of `encode` to its codec's pool, at most once. Nothing may read it afterwards. */
 export function releaseData(codec: Codec, data: Uint8Array): void {
   if (codec instanceof RawCodec) codec.sent.release(data);
   else if (codec instanceof LinkCodec) codec.release(data);
@@ -40,12 +41,13 @@ class RawCodec implements Codec {
   readonly name = 'application/octet-stream';
   readonly sent = new InputCopies();
   readonly #received = new ByteBlock();
-  /** Where the last copy came from: the view and its chunk. */
+  /** The payload view that the last copy came from. With `#chunkNumber` it identifies the received chunk. */
   #view: PayloadView | undefined;
   #chunkNumber = 0;
-  /** The part of that chunk that is in the block, and the offset in the block of byte 0 of the chunk. */
+  /** Start of the range of that chunk that has been copied into the block, up to `#copiedEnd`. */
   #copiedStart = 0;
   #copiedEnd = 0;
+  /** Offset to add to a position in the chunk to get its position in the block. */
   #shift = 0;
 
   encode(value: unknown): Uint8Array {
@@ -57,14 +59,14 @@ class RawCodec implements Codec {
   decode(bytes: Uint8Array): Uint8Array {
     this.#view = undefined;
     const { length } = bytes;
-    // Not `slice`: that of a Buffer is no copy.
+    // Not `slice`, which does not copy a Buffer.
     if (length > sharedBytesMax) return new Uint8Array(bytes);
     return this.#received.view(this.#received.add(bytes, 0, length, length), length);
   }
 
   /**
-   * A copy of the data. The second value from one chunk copies the rest of the chunk too, as far as the block has space: the values behind it
-   * are usually for this codec as well, and then need no copy of their own.
+   * Copies the data of a payload. For the second value from one chunk, the rest of the chunk is copied too, as far as
+   * the block has space. The following values are usually for this codec as well, and then need no copy of their own.
    */
   copyOf(payload: PayloadView): Uint8Array {
     const { bytes, dataStart: start, dataEnd: end } = payload;

@@ -11,16 +11,16 @@ export interface ErrorMessage {
 /** One attempt of a call that failed. */
 export interface FailedAttempt {
   readonly error: ClusterError;
-  /** The handler was certainly not entered. */
+  /** True if the handler was certainly not entered. */
   readonly notExecuted: boolean;
-  /** The peer caused the failure, not the handler or the caller. */
+  /** True if the peer caused the failure, rather than the handler or the caller. */
   readonly peerFailed: boolean;
 }
 
-/** Why the only server of a client has ended the connection. */
+/** The reason why a client's only server has closed the connection. */
 export interface ServerEnd {
   readonly message: string;
-  /** It has refused SETUP, so no call has run. */
+  /** True if the server rejected SETUP, so that no call has run. */
   readonly isRefusal: boolean;
 }
 
@@ -34,7 +34,9 @@ export function readError(message: ErrorMessage, node: string): ClusterError {
   return readErrorBody({ data: message.data, node, ran: !isRefusal(message.code), code: codeOf(message.code) });
 }
 
-/** What the fault of a stream means for the call on it. `node` is the node that was called. */
+/**
+ * Converts the failure of an RSocket stream to the outcome of the attempt on it. `node` is the node that was called.
+ */
 export function readFault(fault: StreamFault, node: string, end?: ServerEnd): FailedAttempt {
   if (fault.kind === 'remote') {
     const error = readError(fault, node);
@@ -53,7 +55,7 @@ export function readFault(fault: StreamFault, node: string, end?: ServerEnd): Fa
   return { error, notExecuted: !fault.written, peerFailed: true };
 }
 
-/** The two codes of a peer that did not enter a handler. */
+/** True for the two RSocket error codes which guarantee that no handler was entered. */
 function isRefusal(streamCode: number): boolean {
   return streamCode === streamErrorCodes.rejected || streamCode === streamErrorCodes.invalid;
 }

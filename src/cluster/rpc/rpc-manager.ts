@@ -30,7 +30,10 @@ export interface RpcManager extends RpcApi {
     contract: ServiceContract<Methods>,
     options?: ClientOptions,
   ): ServiceClient<Methods>;
-  /** Calls all instances at the same time. The result has the answer or the error of each; an error does not reject the promise. */
+  /**
+   * Calls all instances concurrently. The result has the response or the error of each; an error does not reject the
+   * promise.
+   */
   callAll<Methods extends ContractMethods, Name extends keyof Methods & string>(
     contract: ServiceContract<Methods>,
     method: Name,
@@ -54,7 +57,7 @@ export interface RpcManager extends RpcApi {
   listenIncompatible(listener: (instance: IncompatibleInstance) => void): Unlisten;
   /** The call that the running code belongs to, when it runs inside a handler. */
   current(): CallContext | undefined;
-  /** @internal From now on this node takes calls with an idempotency key. */
+  /** @internal Sets the store of responses, so that this node accepts calls with an idempotency key. */
   keepAnswers(answerStore: AnswerStore): void;
   /** Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
   withdraw(timeoutMs: number): Promise<boolean>;

@@ -3,16 +3,15 @@ import { declareCounter, declareHistogram } from '../../io/metrics/declared-metr
 import type { Latency } from '../../io/metrics/latency.js';
 import { isSystemService } from '../access/system-names.js';
 
-/** From a call inside the node to beyond the default deadline. */
+/** Latency buckets in seconds, from a local call to beyond the default deadline. */
 const callBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];
 
-/** The metrics of calls. */
 const rpcMetrics = {
   calls: declareCounter('scalebus_rpc_calls_total', 'Calls that this node made'),
   failed: declareCounter('scalebus_rpc_calls_failed_total', 'Calls that ended with an error'),
   retries: declareCounter('scalebus_rpc_retries_total', 'Call retries'),
   deadlines: declareCounter('scalebus_rpc_deadlines_total', 'Calls that exceeded their deadline'),
-  /** It includes retries, failed calls and calls of built-in services, but no streams, channels or one-way calls. */
+  /** Includes retries, failed calls and calls of built-in services, but no streams, channels or one-way calls. */
   callDuration: declareHistogram(
     'scalebus_rpc_call_duration_seconds',
     'Time from a call of this node to its result',
@@ -82,7 +81,7 @@ export class RpcMetrics {
     return {
       served: rpcMetrics.served.in(this.#metrics, labels),
       failed: rpcMetrics.servedFailed.in(this.#metrics, labels),
-      // The many built-in methods must leave series for those of the program.
+      // Built-in methods share one label, so that they do not use up the series limit that the program's methods need.
       latency: rpcMetrics.servedDuration.in(this.#metrics, {
         service,
         method: isSystemService(service) ? '(all)' : method,

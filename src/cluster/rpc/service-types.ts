@@ -7,7 +7,7 @@ import type { retriedByCaller } from './machine/retry-policy.js';
 import type { LossySource } from './sources.js';
 import type { ContractMethods, HandlerOutput, MethodDefinition, MethodInput } from './contract.js';
 
-/** What a handler knows about its call, beside the input. */
+/** Information about a call, which its handler gets beside the input. */
 export interface CallContext {
   readonly service: string;
   readonly method: string;
@@ -21,11 +21,14 @@ export interface CallContext {
   readonly caller: string;
   /** Number of calls in the chain that led here, this one included. */
   readonly depth: number;
-  /** The option of the caller. It does not pass on to the calls of the handler. */
+  /** The caller's `idempotencyKey` option. It is not propagated to the calls that the handler makes. */
   readonly idempotencyKey?: string | undefined;
 }
 
-/** What a handler may return for many items. A plain Observable ends with `overflow` when the caller is too slow for it. */
+/**
+ * The sources of items that a handler may return. A plain Observable ends with `overflow` when the caller is too slow
+ * for it.
+ */
 export type ItemSource<T> = AsyncIterable<T> | Iterable<T> | CreditSource<T> | LossySource<T> | Observable<T>;
 
 /** The handler of one method. */
@@ -50,13 +53,19 @@ export type ServiceHandlers<Methods extends ContractMethods> = {
  * method was called, or that of its reader if there was none.
  */
 export interface RpcStream<T> extends AsyncIterable<T> {
-  /** Runs `project` for each item, at most `concurrency` at once, and asks for the next item when one is done. Rejects with the first error. */
+  /**
+   * Runs `project` for each item, at most `concurrency` at a time, and requests the next item when one is done. Rejects
+   * with the first error.
+   */
   drain(concurrency: number, project: (item: T) => unknown): Promise<void>;
   /** Emits items as they arrive. Unsubscribing cancels the call. */
   toObservable(): Observable<T>;
 }
 
-/** What the caller of a channel may send. A plain Observable ends with `overflow` when the handler is too slow for it. */
+/**
+ * The sources of items that the caller of a channel may send. A plain Observable ends with `overflow` when the handler
+ * is too slow for it.
+ */
 export type ChannelInput<T> = ItemSource<T>;
 
 /** The calling side of one method. */
@@ -88,7 +97,10 @@ export type CustomSelect = (candidates: readonly SelectCandidate[]) => SelectCan
 /** How the instance for a call is chosen: by a built-in strategy or by a function. */
 export type Select = Strategy | CustomSelect;
 
-/** An option for scalebus itself: a handler passes its own call on. The call keeps its `meta`, and inherits no deadline. */
+/**
+ * Internal call option for a handler that forwards its own call. The new call keeps the `meta` header, and inherits no
+ * deadline.
+ */
 export const passedOn: unique symbol = Symbol('passedOn');
 
 /** Options of one call. A retry reads them again, so do not change them until the call has ended. */
@@ -100,11 +112,11 @@ export interface CallOptions {
   readonly timeoutMs?: number;
   /** Cancels the call when it is aborted. One signal may serve any number of calls. */
   readonly signal?: AbortSignal;
-  /** Texts for the handler (`context.headers`). At most 64, and 8 KiB together. */
+  /** String headers for the handler (`context.headers`). At most 64, and 8 KiB together. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * A repetition with this key gets the first answer, and the handler does not run again. 1 to 255 characters, only for the kind `call`.
-   * The cluster needs a registry.
+   * A repeated call with this key gets the response of the first, and the handler does not run again. 1 to 255
+   * characters, only for the kind `call`. The cluster needs a registry.
    */
   readonly idempotencyKey?: string;
   /** How the instance is chosen. @defaultValue the client's */
@@ -139,11 +151,14 @@ export interface RegisterOptions {
   /** Labels that callers can select by, such as `{ zone: 'north' }`; at most 64. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
   /**
-   * How long the answer to a call with an `idempotencyKey` is kept, from a second to 30 days. The HTTP header `Idempotency-Key` counts only for a
-   * service that gives it. @defaultValue 24 hours
+   * How long the response to a call with an `idempotencyKey` is stored, from a second to 30 days. The HTTP header
+   * `Idempotency-Key` applies only to a service that sets this. @defaultValue 24 hours
    */
   readonly keepAnswersMs?: number;
-  /** Says whose idempotency key a call has, such as its user. If it returns no string, a retry needs the same `meta` and headers. */
+  /**
+   * Returns the scope of a call's idempotency key, such as its user. If it returns no string, a retry needs the same
+   * `meta` and headers.
+   */
   readonly keyScope?: (
     call: Readonly<Record<'meta' | 'headers', Readonly<Record<string, string>>>>,
   ) => string | undefined;
@@ -164,7 +179,7 @@ export type ClientInterceptor = (call: OutgoingCall, next: (call: OutgoingCall) 
 /** Wraps every handler of this node. `next` runs the handler and returns its result. */
 export type ServerInterceptor = (input: unknown, context: CallContext, next: (input: unknown) => unknown) => unknown;
 
-/** The answer of one instance to `callAll`. */
+/** The result of one instance in `callAll`. */
 export type CallAllResult<T> =
   | { readonly node: string; readonly instanceId: string; readonly kind: 'value'; readonly value: T }
   | { readonly node: string; readonly instanceId: string; readonly kind: 'error'; readonly error: ClusterError };

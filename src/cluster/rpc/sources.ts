@@ -15,7 +15,10 @@ export interface LossySource<T> {
 /** All overflow policies but `block`, because an Observable cannot be slowed down. */
 export type LossyPolicy = Exclude<OverflowPolicy, 'block'>;
 
-/** Makes a source that learns how many items are wanted: for database cursors and everything else that can wait. */
+/**
+ * Makes a source that learns how many items the reader requests: for database cursors and everything else that can
+ * wait.
+ */
 export function fromCredit<T>(produce: (request: CreditRequest<T>) => void): CreditSource<T> {
   checkFunction('produce', produce);
   return { kind: 'credit', produce };

@@ -12,10 +12,10 @@ export interface CallTracing {
 }
 
 /**
- * Makes a span for each call, named `service/method`: one at the caller, from the call to its answer, and as its child one around the handler,
- * also when that runs at another node. For streams and channels the caller's span lasts while a program reads the items, and the
- * handler's span ends when the handler returns. Nothing is recorded unless the process has a trace SDK. Trace context and baggage are
- * sent with calls even without these spans.
+ * Makes spans for each call, named `service/method`: one at the caller, from the call to its response, and a child
+ * around the handler, also when that runs on another node. For streams and channels the caller's span lasts while a
+ * program reads the items, and the handler's span ends when the handler returns. Nothing is recorded unless the process
+ * has a trace SDK. Trace context and baggage are sent with calls even without these spans.
  */
 export function traceCalls(tracer?: Tracer): CallTracing {
   const api = loadTraceApi();

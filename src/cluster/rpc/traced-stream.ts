@@ -59,7 +59,7 @@ export class TracedStream implements RpcStream<unknown> {
     }
   }
 
-  /** See `ItemStream`. */
+  /** Interop method that lets RxJS accept the stream as an Observable, as in `ItemStream`. */
   [observableKey](): Observable<unknown> {
     return this.toObservable();
   }

@@ -1,18 +1,21 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 
 /**
- * A cached clock for calls. Reading the real clock takes at least 66 ns, and many calls begin within microseconds, after the same received
- * bytes. So one reading is used until the current run of promise callbacks ends, but at most `usesMax` times. When the program
- * does long work between two calls of a run, the reading is too old for the second: `staleMs` then says by how much.
+ * A cached clock for calls. Reading the real clock takes at least 66 ns, and one received chunk can start many calls
+ * within microseconds. So one reading is reused until the current run of microtasks ends, but at most `usesMax` times.
+ * If the program does long work between two calls of a run, the reading is stale for the second, and `staleMs` later
+ * reports by how much.
  */
 export class TurnClock {
   readonly #clock: Clock;
   #at: MonotonicMs;
   #runAt = 0;
+  /** Remaining uses of the cached reading `#at`. At 0, the next `now` reads the real clock. */
   #left = 0;
   #readings = 0;
+  /** True while the microtask that invalidates the reading is queued. */
   #isForgetDue = false;
-  /** The last `staleMax` readings that became too old, and by how much: a ring. */
+  /** Ring buffer of the last `staleMax` readings that became stale. `#staleBy` has by how much, at the same index. */
   readonly #staleAt: number[] = [];
   readonly #staleBy: number[] = [];
   #staleNext = 0;
@@ -34,19 +37,19 @@ export class TurnClock {
     return this.#at;
   }
 
-  /** The time from the first reading of this run of promise callbacks to the last one. */
+  /** Time from the first reading of this run of microtasks to the latest one. */
   get runMs(): number {
     return this.#at - this.#runAt;
   }
 
-  /** The number of the current reading, or 0 when the next `now` makes a new one. */
+  /** Sequence number of the current reading, or 0 if the next `now` takes a new one. */
   get reading(): number {
     return this.#left === 0 ? 0 : this.#readings;
   }
 
   /**
-   * The milliseconds by which a deadline may be too early that was counted from the reading `at`. 0 when they are fewer than `staleMsMin`,
-   * and for readings that are no longer in the ring.
+   * By how many milliseconds a deadline computed from the reading `at` may be too early. 0 if that is below
+   * `staleMsMin`, or the reading is no longer in the ring.
    */
   staleMs(at: number): number {
     // Sums of times have rounding errors, which are much smaller than this.
@@ -86,7 +89,7 @@ export class TurnClock {
 const usesMax = 15;
 const settled = Promise.resolve();
 
-/** The precision of the timer wheel for deadlines. */
+/** Smallest staleness that is recorded. It equals the precision of the timer wheel for deadlines. */
 const staleMsMin = 10;
-/** At 10 ms or more each, these cover more than the default timeout of 10 s. */
+/** Size of the ring of stale readings. At 10 ms or more each, they cover more than the default timeout of 10 s. */
 const staleMax = 1024;

@@ -16,10 +16,10 @@ import type { ServiceContract } from '../contract.js';
 import type { ClientOptions, WaitOptions } from '../rpc-manager.js';
 import type { CallOptions, StreamOptions } from '../service-types.js';
 
-/** The options of a call without options. Calls compare by identity, to skip the checks. */
+/** Shared default for calls without options. It is compared by identity, to skip validation. */
 export const noCallOptions: StreamOptions = Object.freeze({});
 
-/** Returns what is wrong with the options of one call. Allocates nothing when they are right. */
+/** Validates the options of one call, and returns the first error. Allocates nothing if they are valid. */
 export function findCallFault(options: CallOptions, names: ReadonlySet<string> = callNames): ClusterError | undefined {
   const wrong = findNameFault(options, names, 'a call');
   if (wrong !== undefined) return wrong;
@@ -34,12 +34,12 @@ export function findCallFault(options: CallOptions, names: ReadonlySet<string> =
     const fault = findSelectFault(select);
     if (fault !== undefined) return fault;
   }
-  // Their number and length are checked when the call is planned.
+  // The number and size of the headers are checked when the call is planned.
   const fault = headers === undefined ? undefined : findTextsFault('headers', headers);
   return fault ?? findTargetFault(options);
 }
 
-/** Says what is wrong with the option `idempotencyKey` for a method. */
+/** Validates the option `idempotencyKey` for a method. */
 export function findKeyFault(
   key: unknown,
   method: { readonly service: string; readonly kind: MethodKind },
@@ -52,7 +52,10 @@ export function findKeyFault(
   return isKey ? undefined : optionError('idempotencyKey', `give 1 to ${keyLengthMax} characters`, key);
 }
 
-/** Only the option sets the header, so that a handler which forwards its headers does not pass its key on. */
+/**
+ * Sets the idempotency header from the option, or removes it. A handler that forwards its headers must not propagate
+ * its own key.
+ */
 export function withKeyHeader(options: CallOptions): CallOptions {
   const { idempotencyKey: key, headers } = options;
   if (key !== undefined) return { ...options, headers: { ...headers, [idempotencyHeader]: key } };
@@ -61,7 +64,7 @@ export function withKeyHeader(options: CallOptions): CallOptions {
   return { ...options, headers: others };
 }
 
-/** The same as `findCallFault` for calls with many items, which also have `credit`. */
+/** Like `findCallFault`, for streams and channels, which also have the option `credit`. */
 export function findStreamFault(options: StreamOptions): ClusterError | undefined {
   const wrong = findCallFault(options, streamNames);
   if (wrong !== undefined) return wrong;
@@ -122,7 +125,7 @@ export function checkService(service: unknown): void {
   if (typeof service !== 'string') checkContract(service);
 }
 
-/** The most credit that RSocket can express: REQUEST_N has 31 bits. */
+/** The maximum credit that RSocket can express: REQUEST_N has 31 bits. */
 const creditMax = 0x7fff_ffff;
 
 const keyLengthMax = 255;
@@ -153,7 +156,7 @@ const invokeNames: ReadonlySet<string> = new Set([
 
 const strategyNames: ReadonlySet<string> = new Set(strategies);
 
-/** Signals of another realm or of a library count too. */
+/** Also accepts signals of another realm or of a library. */
 export function isAbortSignal(signal: unknown): boolean {
   if (signal instanceof AbortSignal) return true;
   return (

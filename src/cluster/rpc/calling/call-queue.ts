@@ -3,29 +3,30 @@ import type { ClusterError } from '../../../base/errors.js';
 import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.js';
 import type { Live, LiveList } from '../../../base/collections/live-list.js';
 
-/** Something that ends when the node stops: a queue of calls, or a call with many items. */
+/** Outgoing work that is abandoned when the node stops: a `CallQueue`, or one streaming call. */
 export interface ActiveCall extends Live<ActiveCall> {
-  /** Number of calls in it. */
+  /** Number of calls that this entry stands for. */
   readonly callCount: number;
   abandon(error: ClusterError): void;
 }
 
-/** A call with one answer. The `queue…` fields belong to its queue and start as `undefined`. */
+/** A request-response call. The `queue…` fields belong to its queue and start as `undefined`. */
 export interface QueuedCall {
   /** Infinite when the call has no deadline. */
   readonly deadlineAt: MonotonicMs;
   queue: CallQueue | undefined;
   queueNext: QueuedCall | undefined;
   queuePrevious: QueuedCall | undefined;
-  /** The deadline has passed. The call MUST leave the queue or move its deadline. */
+  /** Called when the deadline has passed. The call MUST leave the queue or move its deadline. */
   onDeadline(): void;
   abandon(error: ClusterError): void;
 }
 
 /**
- * Calls with the same timeout, in the order in which they began, so that the first has the earliest deadline. Only the queue is in the timer
- * wheel and in the list of active calls, not each call, which makes a small call cheaper. A call that moves its deadline
- * keeps its place: the calls behind it began later, and move theirs in the same way.
+ * A linked list of calls with the same timeout, in the order in which they began, so that the first has the earliest
+ * deadline. Only the queue, not each call, is in the timer wheel and the list of active calls, which makes small calls
+ * cheaper. A call that extends its deadline keeps its position: the calls behind it began later, and extend theirs in
+ * the same way.
  */
 export class CallQueue implements WheelEntry, ActiveCall {
   wheelNext: WheelEntry | undefined;
@@ -89,7 +90,10 @@ export class CallQueue implements WheelEntry, ActiveCall {
     for (const call of calls) call.abandon(error);
   }
 
-  /** The deadline of the first call at the time when the wheel was set has passed. Usually that call was answered long ago. */
+  /**
+   * Expires the calls that are due, and sets the timer for the next. The timer is not updated when a call completes, so
+   * usually none is due.
+   */
   onDeadline(now: MonotonicMs): void {
     for (let call = this.#first; call !== undefined && call.deadlineAt <= now; call = this.#first) call.onDeadline();
     if (this.#first !== undefined) this.#watch(this.#first);
@@ -100,7 +104,6 @@ export class CallQueue implements WheelEntry, ActiveCall {
   }
 }
 
-/** What a queue needs. */
 export interface CallQueueDeps {
   readonly deadlines: TimerWheel;
   readonly active: LiveList<ActiveCall>;

@@ -2,7 +2,7 @@ import type { ClusterError } from '../../../base/errors.js';
 import { toFrames } from '../../../base/handler-bugs.js';
 import type { ClientMethod } from './calling-context.js';
 
-/** Lets the stack of `error` name the call. */
+/** Replaces the stack of `error` with one frame that names the called method. */
 export function nameCall(error: ClusterError, method: ClientMethod): void {
   replaceStack(error, toPlace(method), []);
 }
@@ -17,7 +17,7 @@ export function rejectAtCaller(method: ClientMethod, error: ClusterError): Promi
  * wait for this one, so a call that succeeds records nothing.
  */
 export async function rejectAt(place: string, error: ClusterError): Promise<never> {
-  // The promise of the call begins to wait for this one between these two microtasks.
+  // Wait two microtasks. Between them, the promise of the call starts to follow this one.
   await Promise.resolve();
   await Promise.resolve();
   const { stack } = new Error('the awaiting functions');
@@ -31,7 +31,10 @@ function toPlace({ service, name }: ClientMethod): string {
   return `${service}.${name} (call of a service)`;
 }
 
-/** An error that was made for a frame or a timer has only our frames. The message stays, because clients get it. */
+/**
+ * Replaces the stack, because an error that was created for a received frame or a timer shows only library code. The
+ * message is unchanged, because clients get it.
+ */
 function replaceStack(error: ClusterError, place: string, frames: readonly string[]): void {
   error.stack = [`${error.name}: ${error.message}`, `    at ${place}`, ...frames].join('\n');
 }
