@@ -2,22 +2,22 @@ import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 
 /**
- * Tables that all nodes share: who subscribes to what, who serves what. Each node writes its own part; every peer holds
- * a copy. Changes travel over links. Gossip carries a digest, so that a node that missed changes notices and asks for
- * them. A part belongs to one epoch of a node: rows of an older epoch never replace newer ones.
+ * Tables that all nodes share, such as subscriptions and services. Each node writes its own part, and every peer holds
+ * a replica of it. Changes are sent over links. Gossip carries a digest, so that a node that missed changes notices and
+ * requests them. A part belongs to one epoch of a node: rows of an older epoch never replace newer ones.
  */
 export interface Tables {
   /** Opens a table. Its name is the same on every node; a node has at most 16. Opening the same name twice throws. */
   open(name: string): SharedTable;
 }
 
-/** One table: this node's own part, which only it writes, and copies of the other parts. */
+/** One table: this node's own part, which only it writes, and replicas of the other nodes' parts. */
 export interface SharedTable {
-  /** Grows by one with each `set` or `remove` that changed something. */
+  /** Incremented by each `set` or `remove` that changed something. */
   readonly revision: number;
   /**
-   * Writes a row of this node. Throws `too-large` beyond the limits of key, value or number of rows. Sent at the end of
-   * the turn.
+   * Writes a row of this node, which is sent at the end of the event loop turn. Throws `too-large` beyond the limits of
+   * key, value or number of rows.
    */
   set(key: string, value: Uint8Array): void;
   remove(key: string): void;

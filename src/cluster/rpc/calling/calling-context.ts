@@ -26,7 +26,7 @@ import type { Target } from './target.js';
 import type { TargetPool } from './target-pool.js';
 import type { TurnClock } from '../turn-clock.js';
 
-/** What all calls that this node makes share. */
+/** State shared by all outgoing calls of this node. */
 export interface CallingContext {
   readonly clock: Clock;
   /** Cached clock for hot paths. */
@@ -37,15 +37,15 @@ export interface CallingContext {
   readonly server: RpcServer;
   readonly values: LinkValues;
   readonly routes: CallRoutes;
-  /** Calls without a result so far. They end when the node stops. */
+  /** Unfinished calls, which are abandoned when the node stops. */
   readonly active: LiveList<ActiveCall>;
   readonly counters: CallCounters;
   readonly origin: ErrorOrigin;
-  /** Only for a client of one RSocket server. */
+  /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
 }
 
-/** Writes the metadata of calls in the form that the other side of a link reads: where a call goes and what goes with it. */
+/** Encodes the metadata of calls (route, deadline and headers) in the format that the peer of a link reads. */
 export interface CallRoutes {
   /** Forgets a link that ended. */
   forget(link: Link): void;
@@ -59,17 +59,19 @@ export interface ClientMethod {
   readonly name: string;
   readonly kind: MethodKind;
   readonly idempotent: boolean;
-  /** The codec between nodes. `CallingContext.values` finds the form that the chosen link can read. */
+  /** The method's codec between nodes. `CallingContext.values` provides the variant for the chosen link. */
   readonly codec: Codec;
   readonly pool: TargetPool;
-  /** For calls of this node to itself. */
+  /** Checks the values of calls that this node serves itself. */
   readonly local: LocalCheck;
   readonly retry: RetryPolicy;
   readonly select: Select;
   readonly timeoutMs: number;
-  /** The plan of a call without options that is not made inside a handler. */
+  /** Precomputed plan for a call that has no options and is not made inside a handler. */
   readonly plain: CallPlan;
-  /** The queue for the last other timeout of such a call. A caller mostly gives the same one again. */
+  /**
+   * Cached queue for the last non-default timeout of an otherwise plain call. Callers mostly repeat the same timeout.
+   */
   timed?: Pick<CallPlan, 'timeoutMs' | 'queue'>;
   readonly shared: CallingContext;
 }
@@ -101,7 +103,10 @@ export function planCall(method: ClientMethod, options: CallOptions, defaultMs: 
   return planBelow(method, withoutMeta(options), defaultMs, outer);
 }
 
-/** Keeps the running code as the caller of a streaming method. Calls of built-in services inherit only from their reader. */
+/**
+ * Captures the running code as the caller of a streaming method. Calls of built-in services inherit only from their
+ * reader.
+ */
 export function captureCaller({ scope, contexts }: CallingContext, service: string): StreamCaller | undefined {
   return isSystemService(service) ? undefined : scope.captureCaller(contexts !== undefined);
 }
@@ -129,7 +134,7 @@ export function planRead(
 function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, caller: StreamCaller): CallOptions {
   const { context } = shared.scope;
   if (context !== undefined && context === caller.context) return options;
-  // A detached call has left behind the limits of all code outside the detached context.
+  // A call made in a detached context does not inherit the limits of a reader outside that context.
   const detachedAt = caller.context?.detachedAt;
   if (detachedAt !== undefined && detachedAt !== context?.detachedAt) return options;
   const leftMs = (context ?? shared.scope.outerOf(service))?.remainingMs() ?? Infinity;
@@ -139,7 +144,10 @@ function withReaderLimits({ shared, service }: ClientMethod, options: CallOption
 
 type OuterCall = ReturnType<CallScope['outerOf']>;
 
-/** The context decides about the deadline, and the outer call only about the depth. A one-way call outlives its caller, as an event does. */
+/**
+ * Plans a call on a node with context propagation. The request context supplies the deadline, and the outer call only
+ * the depth. A one-way call outlives its caller, as an event does.
+ */
 function planInContext(
   method: ClientMethod,
   options: CallOptions,
@@ -191,7 +199,10 @@ function planOf(method: ClientMethod, options: CallOptions): CallPlan {
   return { options, timeoutMs, depth, headers, queue, abort: undefined };
 }
 
-/** Says whether a call has no option but a timeout that changes its plan, and no trace to carry. */
+/**
+ * Returns true if a call has no signal, no headers and no trace to carry, so that only its timeout can differ from the
+ * plain plan.
+ */
 function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: CallOptions): boolean {
   if ((timeoutMs !== undefined && !(timeoutMs > 0)) || signal !== undefined || headers !== undefined) return false;
   return shared.scope.inject(undefined) === undefined;

@@ -44,7 +44,7 @@ export function makeCall(method: ClientMethod, input: unknown, options: StreamOp
     : callMany(method, input, options);
 }
 
-/** Makes a call with one answer or none. Rejects with a `ClusterError`. */
+/** Makes a request-response or one-way call. Rejects with a `ClusterError`. */
 export function callOnce(method: ClientMethod, input: unknown, options: CallOptions): Promise<unknown> {
   const isBare = options === noCallOptions;
   const wrong = isBare ? undefined : (findCallFault(options) ?? findKeyFault(options.idempotencyKey, method));
@@ -55,8 +55,8 @@ export function callOnce(method: ClientMethod, input: unknown, options: CallOpti
 }
 
 /**
- * Makes a call with many items, which begins when a program reads them. It only has the deadline that is given or inherited. Throws
- * `invalid-options`. The source of a channel belongs to the call from here on.
+ * Creates a stream or channel call, which begins when a program reads it. It has a deadline only if one is given or
+ * inherited. Throws `invalid-options`. The call takes ownership of a channel's source.
  */
 export function callMany(method: ClientMethod, input: unknown, options: StreamOptions): RpcStream<unknown> {
   const caller = captureCaller(method.shared, method.service);
@@ -65,7 +65,7 @@ export function callMany(method: ClientMethod, input: unknown, options: StreamOp
     : createStream(method, input, options, caller);
 }
 
-/** `callMany` without the care for the source of a channel. */
+/** Like `callMany`, but does not close the source of a channel if it throws. */
 export function createStream(
   method: ClientMethod,
   input: unknown,
@@ -105,10 +105,13 @@ function intercept(
   return method.kind === 'channel' ? owningSource(given.input, () => next(call)) : next(call);
 }
 
-/** Takes the errors that a source has before the call begins, and closes the source when there will be no call. */
+/**
+ * Runs `create` for a channel. Handles the error events that its source emits before the call begins, and closes the
+ * source if `create` throws.
+ */
 function owningSource<T>(source: unknown, create: () => T): T {
   hearErrors(source, () => {
-    // The reader of the source gets the error again when it begins.
+    // Ignored here: the pump gets the error again when it reads the source.
   });
   try {
     return create();

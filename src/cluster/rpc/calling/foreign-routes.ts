@@ -19,7 +19,10 @@ export class ForeignRoutes implements CallRoutes {
     // Each call has complete metadata, so there is nothing to forget.
   }
 
-  /** Other servers know no entries for deadline and depth. The caller cancels the call when its time is up. */
+  /**
+   * Deadline and depth are not sent, because other servers do not know them. The caller cancels the call at its
+   * deadline.
+   */
   write(_target: Target, _link: Link, method: ClientMethod, { headers }: CallHead): Uint8Array {
     const tag = this.#tagOf(method.service, method.name);
     return writeCompositeMetadata({ tag, dataType: method.codec.name, headers });

@@ -11,12 +11,12 @@ import { callOnce, createStream } from './client-builder.js';
 import type { ItemStream } from './item-stream.js';
 import type { RpcClients } from './rpc-clients.js';
 
-/** The node with the real handler counts the call as served. */
+/** No-op counter, because the node with the real handler counts the call as served. */
 const uncounted = { add: () => undefined };
 
 /**
- * A stand-in that passes the call of an RSocket client on; `undefined` if no other node has the service. Throws `not-found` if none has the
- * method. See docs/decisions/0134-other-languages.md.
+ * Returns a proxy method that forwards the call of an RSocket client to another node, or `undefined` if no other node
+ * has the service. Throws `not-found` if none has the method. See docs/decisions/0134-other-languages.md.
  */
 export function findForwarder(
   clients: RpcClients,

@@ -8,7 +8,7 @@ import { observableKey } from '../observable-key.js';
 import type { RpcStream } from '../service-types.js';
 import type { ItemReceiver } from './stream-call.js';
 
-/** A call with many items that has begun. */
+/** The reader's handle on a running stream or channel call. */
 export interface FlowingCall {
   request(count: number): void;
   cancel(): void;
@@ -17,7 +17,10 @@ export interface FlowingCall {
 /** Begins a call that passes its items to a receiver. Throws when the call cannot begin. */
 export type OpenCall<T> = (receiver: ItemReceiver<T>, credit: number) => FlowingCall;
 
-/** The items of a call, for the three ways to read them. Each way begins a new call. */
+/**
+ * The `RpcStream` that a client returns. It can be read as an async iterator, with `drain` or as an Observable, and
+ * each read begins a new call.
+ */
 export class ItemStream<T> implements RpcStream<T> {
   readonly #open: OpenCall<T>;
   readonly #credit: number;
@@ -31,14 +34,17 @@ export class ItemStream<T> implements RpcStream<T> {
     return this.#read(undefined).queue;
   }
 
-  /** Counts each item from its arrival. The reading ends with `overloaded` after the items that had capacity. */
+  /**
+   * Reads the items, and accounts the memory of each in `held` from its arrival. If that rejects an item, the read ends
+   * with `overloaded` after the earlier ones.
+   */
   async *readHeld(held: HeldItems): AsyncGenerator<T, void, undefined> {
     const { queue, call } = this.#read(held);
     for await (const item of queue) {
       yield item;
       const wasFull = held.isFull;
       held.finish();
-      // It only wakes a source of this node.
+      // Requesting 0 items grants no credit. It only wakes a local source that paused while `held` was full.
       if (wasFull) call.request(0);
     }
   }
@@ -77,7 +83,7 @@ export class ItemStream<T> implements RpcStream<T> {
     });
   }
 
-  /** RxJS prefers this to the iterator, which it closes only when the next item comes. */
+  /** RxJS interop. RxJS prefers this to the iterator, which it would close only when the next item arrives. */
   [observableKey](): Observable<T> {
     return this.toObservable();
   }
@@ -107,7 +113,7 @@ export class ItemStream<T> implements RpcStream<T> {
   }
 }
 
-/** Works on several items at once, and allows the next one when the work on one is done. */
+/** Processes items concurrently, and grants credit for one more whenever one is done. */
 class Drain<T> implements ItemReceiver<T> {
   readonly #project: (item: T) => unknown;
   readonly #resolve: (failure?: Promise<never>) => void;

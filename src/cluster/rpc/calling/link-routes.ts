@@ -37,7 +37,7 @@ export class LinkRoutes implements CallRoutes {
     const key = `${method.service}/${target.instanceId}/${method.name}`;
     let route = routes.get(key);
     if (route === undefined) {
-      // The receiver does not remember number 0, so each call on such a route names the route.
+      // The receiver does not remember route number 0, so each call on such a route defines it again.
       const number = routes.size >= routesMax ? 0 : routes.size + 1;
       route = { link, number, known: false, plainRemainingMs: -1, plain: undefined };
       if (number > 0) routes.set(key, route);
@@ -49,7 +49,7 @@ export class LinkRoutes implements CallRoutes {
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Leaves out baggage that an earlier build would refuse together with the call. */
+/** Omits baggage that would make a peer of an earlier release reject the call. */
 function headersFor({ peer }: Link, headers: Headers): Headers {
   if (peer.capabilities.has(traceCapability) || headers['baggage'] === undefined) return headers;
   let bytes = 0;

@@ -5,9 +5,12 @@ import type { ErrorOrigin } from '../../../base/error-body.js';
 import { readError, writeError } from '../remote-error.js';
 import type { AnswerPort, ServedCall } from '../serving/served-call.js';
 
-/** An attempt inside this node. Values are passed on without a copy; credit, ends and errors work as over a link. */
+/**
+ * An attempt of a stream or channel call whose handler is on this node. Values are passed by reference; credit,
+ * completion and errors work as over a link.
+ */
 export class LocalAttempt implements StreamAttempt {
-  /** The side of the handler. */
+  /** The handler's side of the attempt. */
   readonly port: LocalPort;
   /** Set once, right after the call was begun. */
   served: ServedCall | undefined;
@@ -50,14 +53,14 @@ export class LocalAttempt implements StreamAttempt {
   }
 }
 
-/** The side of the handler in a local call. */
+/** The handler's side of a local stream or channel call. */
 export class LocalPort implements AnswerPort {
   readonly #listener: AttemptListener;
   readonly #origin: ErrorOrigin;
   readonly #check: LocalCheck;
-  /** Items that the handler may send. */
+  /** Credit of the handler: the number of items that it may send. */
   answers: number;
-  /** Items that the caller may send. */
+  /** Credit of the caller: the number of items that it may send. */
   inputs = 0;
   ended = false;
 

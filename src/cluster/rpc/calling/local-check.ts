@@ -7,9 +7,10 @@ import { isHeavy } from '../../../io/codec/known-bytes.js';
 import { findClassOf } from '../../../io/codec/register-class.js';
 
 /**
- * Warns of values that work only inside this node. They are passed on as they are, instances of classes included, so a program could call its
- * own node for months and fail when another node serves the method. The first input and the first answer of each method are
- * therefore encoded once, without being sent. With the option `checkValues` every value is, and it is converted or refused as over a link.
+ * Warns about values that work only in local calls. These pass values by reference, class instances included, so a
+ * program could call its own node for months and fail once another node serves the method. The first input and the
+ * first response of each method are therefore encoded once, without being sent. With the option `checkValues`, every
+ * value is encoded, and is converted or rejected as over a link.
  */
 export class LocalCheck {
   readonly #name: string;
@@ -19,7 +20,7 @@ export class LocalCheck {
   #isInputDue: boolean;
   #isAnswerDue: boolean;
 
-  /** `name` is that of the method, for the warning. */
+  /** `name` identifies the method in warnings. */
   constructor(name: string, codec: Codec, logger: Logger, isStrict: boolean) {
     this.#name = name;
     this.#codec = codec;
@@ -36,7 +37,7 @@ export class LocalCheck {
     return toReceived(value);
   }
 
-  /** Like `passItem`, and warns of the first input. */
+  /** Like `passItem`, and checks the first input for a warning. */
   passInput(value: unknown): unknown {
     if (!this.#isInputDue) return this.passItem(value);
     this.#isInputDue = false;
@@ -44,7 +45,7 @@ export class LocalCheck {
     return value;
   }
 
-  /** Like `passItem`, and warns of the first answer. */
+  /** Like `passItem`, and checks the first response for a warning. */
   passAnswer(value: unknown): unknown {
     if (!this.#isAnswerDue) return this.passItem(value);
     this.#isAnswerDue = false;
@@ -53,7 +54,7 @@ export class LocalCheck {
   }
 
   #check(part: string, value: unknown): void {
-    // A warning is not worth a long turn.
+    // Skip large values: a warning is not worth blocking the event loop.
     if (value === undefined || isHeavy(value)) return;
     try {
       this.#codec.encode(value);

@@ -27,7 +27,6 @@ import { LocalCheck } from './local-check.js';
 import type { Target } from './target.js';
 import { type PoolContext, TargetPool } from './target-pool.js';
 
-/** What the clients of a node need. */
 export interface RpcClientsDeps {
   readonly links: Links;
   readonly membership: Membership;
@@ -39,8 +38,12 @@ export interface RpcClientsDeps {
 }
 
 /**
- * Makes the clients of a node. It keeps nothing of them: a program may make a client for each call. Clients of one contract without
- * options share their methods, and so what those have learnt about the instances.
+ * The calling side of a node. It builds clients for `NodeRpc`, and gives their `TargetPool`s the current instances,
+ * links and member states.
+ *
+ * It holds no reference to a client, because a program may create one for each call. Instead of notifying pools, it
+ * increments `revision` on each cluster change, and a pool refreshes at its next call. Clients of one contract without
+ * options share their methods, and with them the circuit breakers, latencies and retry budget.
  */
 export class RpcClients implements PoolContext {
   readonly selfName: string;
@@ -50,17 +53,17 @@ export class RpcClients implements PoolContext {
   revision = 0;
   /** Called after instances, links or members have changed, and when this node stops. */
   readonly changed: Listeners<undefined> = new Listeners<undefined>();
-  /** For programs that want to know which instances their clients cannot use. */
+  /** Notified of each instance that a client of this node cannot fully use. */
   readonly incompatible: Listeners<IncompatibleInstance> = new Listeners<IncompatibleInstance>();
   readonly #deps: RpcClientsDeps;
   readonly #options: ResolvedRpcOptions;
-  /** The contracts that clients of this node have, by service and hash. */
+  /** The contracts of this node's clients, by service and hash. New instances are compared with them. */
   readonly #wanted = new Map<string, Map<number, ServiceDescription>>();
-  /** The methods of clients without options. */
+  /** The methods that clients without options share, by contract. */
   readonly #methods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
-  /** The methods that were called by name. */
+  /** Cache of the methods for calls without a client. */
   readonly #named = new BoundedMap<string, ClientMethod>(namedMax);
-  /** By method, so that each warns once. */
+  /** One check per method name, so that each warns only once. */
   readonly #localChecks = new Map<string, LocalCheck>();
   readonly #rawCodec = createRawCodec();
 
@@ -72,7 +75,6 @@ export class RpcClients implements PoolContext {
     deps.directory.listen((event) => this.#instanceChanged(event));
   }
 
-  /** Makes the client of a contract. */
   client<Methods extends ContractMethods>(
     contract: ServiceContract<Methods>,
     options: ClientOptions,
@@ -96,19 +98,19 @@ export class RpcClients implements PoolContext {
     return this.#deps.directory.instances(service);
   }
 
-  /** Something has changed in the cluster: pools look at it at their next call. */
+  /** Signals a change in the cluster. Pools refresh at their next call. */
   update(): void {
     this.revision += 1;
     this.changed.tell(undefined);
   }
 
-  /** From now on the program's instances of this node are the last choice. */
+  /** From now on, this node's own instances of the program's services are chosen only if there are no others. */
   leave(): void {
     this.isLeaving = true;
     this.update();
   }
 
-  /** From now on calls fail with `stopped` and this text. */
+  /** From now on, calls fail with `stopped` and this message. */
   stop(reason: string): void {
     this.stopReason = reason;
     this.update();
@@ -129,7 +131,10 @@ export class RpcClients implements PoolContext {
         );
   }
 
-  /** Finds the method of a contract, for calls without a client. It keeps what it learns about the instances. */
+  /**
+   * Finds the method of a contract, for calls without a client. It is cached, so that its statistics about instances
+   * persist.
+   */
   findMethod(wanted: ServiceDescription, name: string): ClientMethod {
     const { kind, raw } = wanted.methods[name] ?? { kind: '', raw: false };
     const key = `${wanted.name}/${name}/${wanted.version}/${kind}/${raw}`;
@@ -140,7 +145,7 @@ export class RpcClients implements PoolContext {
     return method;
   }
 
-  /** The instances at which a method, or any method, can be called. */
+  /** Creates the pool of instances on which `method` can be called, or any method if that is `undefined`. */
   createPool(wanted: ServiceDescription, method: string | undefined): TargetPool {
     const { breaker, inFlightMax } = this.#options;
     const balancer = new Balancer(this.#deps.random);
@@ -233,8 +238,8 @@ export class RpcClients implements PoolContext {
   }
 }
 
-/** Most methods that are remembered after a call by name. */
+/** Maximum number of cached methods for calls without a client. */
 const namedMax = 256;
 
-/** No contract has this hash, so that the method itself is compared. */
+/** A hash that matches no contract, so that instances are compared by version and method. */
 const noHash = -1;

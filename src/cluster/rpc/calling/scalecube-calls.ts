@@ -15,7 +15,10 @@ export function createScalecubeRoutes(route: ForeignRoute, format: ScalecubeHead
   };
 }
 
-/** ScaleCube sends an error as an ordinary answer with the header `errorType`. On the returned links, it fails the stream. */
+/**
+ * ScaleCube sends an error as an ordinary response with the header `errorType`. This wraps the links so that such a
+ * response fails the stream.
+ */
 export function withScalecubeErrors(links: Links, inner: Link, format: ScalecubeHeaders): Links {
   const link: Link = {
     id: inner.id,
@@ -69,7 +72,7 @@ function open(
   return stream;
 }
 
-/** Returns the error of an answer in the form that nodes send. */
+/** If a response is a ScaleCube error, returns it in the format that nodes send. */
 function findError(payload: PayloadView, format: ScalecubeHeaders): object | undefined {
   try {
     const errorType = format.find(payload.metadata(), 'errorType');

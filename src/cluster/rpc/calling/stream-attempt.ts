@@ -11,30 +11,33 @@ import { checkItemSize } from '../payload-size.js';
 import { decodeData } from '../raw-codec.js';
 import { type FailedAttempt, readFault, type ServerEnd, writeError } from '../remote-error.js';
 
-/** One attempt of a call with many items: over a link, or inside this node. */
+/** One attempt of a stream or channel call, over a link or inside this node. */
 export interface StreamAttempt {
-  /** Items that the caller may send now. */
+  /** Number of items that the caller may send now. */
   readonly credit: number;
-  /** Allows the handler more items. */
+  /** Grants the handler credit for `count` more items. */
   request(count: number): void;
   next(value: unknown): void;
   complete(): void;
-  /** The caller's own items failed. Ends the attempt, and tells the handler that they are not complete. */
+  /** Ends the attempt because the caller's source failed, and notifies the handler that its input is incomplete. */
   fail(error: ClusterError): void;
   /** Ends the attempt. Its listener gets no further call. */
   cancel(reason: ClusterError): void;
 }
 
-/** What an attempt reports to its call. After `ended` or `failed` there is nothing more. */
+/** Receives the events of an attempt. Nothing follows `ended` or `failed`. */
 export interface AttemptListener {
-  /** The items that wait are heavy, so a handler of this node has no credit, as behind a full link. */
+  /**
+   * True while the reader's buffered items take too much memory. A local handler then has no credit, as behind a full
+   * link.
+   */
   readonly isFull?: boolean;
   value(value: unknown): void;
   ended(): void;
   failed(failure: FailedAttempt): void;
   /** The caller may send more items. */
   credited(): void;
-  /** The other side wants no more items of the caller. */
+  /** The handler's side has cancelled the caller's items. */
   stopped(): void;
 }
 
@@ -50,7 +53,10 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   readonly #codec: Codec;
   readonly #node: string;
   readonly #shared: AttemptContext;
-  /** From the first long item on. */
+  /**
+   * Decodes long items in slices. Created for the first long item; all later events go through it, to preserve their
+   * order.
+   */
   #queue: LongValueQueue | undefined;
   /** Set once, right after the stream was opened. */
   stream: Stream | undefined;
@@ -136,7 +142,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
 
   #end(): void {
     this.#listener.ended();
-    // The answer is complete, so the handler needs no more items of the caller.
+    // The response is complete, so the handler needs no more items from the caller.
     this.stream?.complete();
   }
 

@@ -20,7 +20,7 @@ import type { Target } from './target.js';
 
 /** Gets the items of one call. `ended` or `failed` comes once, and nothing after it. */
 export interface ItemReceiver<T> {
-  /** See `AttemptListener.isFull`. */
+  /** Memory accounting of the reader's buffered items. See `AttemptListener.isFull`. */
   readonly held?: { readonly isFull: boolean } | undefined;
   item(value: T): void;
   ended(): void;
@@ -28,27 +28,40 @@ export interface ItemReceiver<T> {
   failed(error: ClusterError, reject?: () => Promise<never>): void;
 }
 
-/** What a call with many items consists of. */
+/** The parameters of a `StreamCall`. */
 export interface StreamCallParts {
   readonly method: ClientMethod;
   /** The request of a stream, or the source of a channel. */
   readonly input: unknown;
   readonly options: CallOptions;
   readonly plan: CallPlan;
-  /** Items that the handler may send at first. */
+  /** Initial credit of the handler. */
   readonly credit: number;
-  /** Missing if the call inherits only from its reader. */
+  /** The captured context of the caller. `undefined` if the call inherits only from its reader. */
   readonly caller: StreamCaller | undefined;
 }
 
 /**
- * One call with many items: trying -> flowing -> ended. When an attempt certainly did not run, another instance is tried, as long as no item
- * has come and no handler has asked for the items of a channel.
+ * The calling side of one stream or channel call, created each time an `ItemStream` is read. It chooses an instance,
+ * opens a `StreamAttempt` and passes the items to the receiver. For a channel it is also the target of the pump that
+ * sends the caller's items.
+ *
+ * - Trying: No item has moved yet. A failed attempt may be retried, preferably on another instance, if it certainly did
+ *   not run or is an idempotent stream.
+ * - Flowing: An item has arrived, or the handler of a channel has granted credit. Any failure is now final, because a
+ *   retry would duplicate or lose items.
+ * - Ended: By completion, failure, the deadline, cancellation or the node's stop.
+ *
+ * Invariants: at most one attempt is open. The receiver gets at most one of `ended` and `failed`, and neither after
+ * `cancel`. Each `Target.begin` is matched by one `Target.end`. The source of a channel is closed when the call ends.
  */
 export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, ActiveCall {
   readonly #parts: StreamCallParts;
   readonly #receiver: ItemReceiver<unknown>;
-  /** On a node with contexts, the caller's. Items and credit arrive in that of the handler, or of whoever has opened the link. */
+  /**
+   * Enters the caller's async context, on a node with context propagation. Items and credit arrive in the context of
+   * the handler, or of whoever opened the link.
+   */
   readonly #enter: EnterContext | undefined;
   readonly deadlineAt: MonotonicMs;
   wheelNext: WheelEntry | undefined;
@@ -58,15 +71,21 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   liveNext: ActiveCall | undefined;
   livePrevious: ActiveCall | undefined;
   isLive = false;
+  /** The open attempt. `undefined` between attempts and after the end. */
   #current: StreamAttempt | undefined;
+  /** The instance of the current attempt, whose `pending` count includes this call. */
   #target: Target | undefined;
+  /** Start of the current attempt, for the latency of its target. */
   #startedAt: MonotonicMs;
   #pump: Pump | undefined;
+  /** Controller of `signal`, which notifies a channel's source that the call has ended. Created on first use. */
   #abort: AbortController | undefined;
+  /** Targets of failed attempts, which a retry avoids. */
   #excluded: readonly Target[] = [];
+  /** Number of attempts so far, including the current one. */
   #attempt = 0;
   #flowing = false;
-  /** An attempt that failed may have entered a handler. */
+  /** True if a failed attempt may have entered a handler. */
   #hasRun = false;
   #ended = false;
 
@@ -80,7 +99,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.deadlineAt = after(this.#startedAt, parts.plan.timeoutMs);
   }
 
-  /** Makes the call. */
+  /** Starts the first attempt, in the caller's context. */
   begin(): void {
     this.#asCaller(() => this.#begin());
   }
@@ -94,16 +113,16 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     retry.earn();
     this.#try();
     const { method, input } = this.#parts;
-    // A Subject does not repeat what it has emitted, so the subscription cannot wait for credit.
+    // A Subject does not replay what it has emitted, so subscribe now instead of waiting for credit.
     if (method.kind === 'channel' && !this.#ended && !this.#flowing && ignoresCredit(input)) this.#startPump();
   }
 
-  /** The reader wants more items. */
+  /** Grants the handler credit for `count` more items. */
   request(count: number): void {
     if (!this.#ended) this.#current?.request(count);
   }
 
-  /** The reader wants no more items, and hears nothing more. */
+  /** Cancels the call for its reader. The receiver is not called again. */
   cancel(): void {
     if (this.#ended) return;
     const attempt = this.#current;
@@ -154,7 +173,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   stopped(): void {
-    // Until then, another attempt may still need the items.
+    // Before the call is flowing, another attempt may still need the items.
     if (this.#flowing) this.#asCaller(() => this.#pump?.stop());
   }
 
@@ -181,7 +200,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#current?.complete();
   }
 
-  /** The source of a channel failed. The handler must not take the items before for all of them. */
+  /**
+   * The source of a channel failed. The handler is notified, so that it does not mistake partial input for complete
+   * input.
+   */
   fail(cause: unknown): void {
     const error = ClusterError.from(cause, 'handler-failed');
     const attempt = this.#current;
@@ -298,7 +320,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
-      // A refusal by this node is mostly made inside the caller's own call, and has its queue already.
+      // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
       this.#tellFailure(error, !notExecuted || error.node !== undefined);
       return;
     }
@@ -309,7 +331,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     });
   }
 
-  /** `isOwn` says that the error belongs to this call alone, so its stack may be replaced. */
+  /**
+   * Ends the call from this side and cancels its attempt. `isOwn` means that the error belongs to this call alone, so
+   * its stack may be replaced.
+   */
   #giveUp(reason: ClusterError, isOwn = false): void {
     if (this.#ended) return;
     const attempt = this.#current;

@@ -10,16 +10,16 @@ import type { ServerEnd } from '../remote-error.js';
 import type { CallOptions, Select } from '../service-types.js';
 import { Target, type TargetLimits } from './target.js';
 
-/** What a pool needs to know about the cluster. */
+/** A pool's view of the cluster. */
 export interface PoolContext {
   readonly selfName: string;
   /** Why this node has stopped; `undefined` while it runs. */
   readonly stopReason: string | undefined;
-  /** This node has begun to stop. */
+  /** True once this node has begun to stop. */
   readonly isLeaving?: boolean;
-  /** Grows whenever an instance, a link or the status of a member changes. */
+  /** Incremented whenever an instance, a link or the status of a member changes. */
   readonly revision: number;
-  /** Only for a client of one RSocket server. */
+  /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   findServerEnd?(): ServerEnd | undefined;
   /** Updates the link and the status of a target at another node. */
   refresh(target: Target): void;
@@ -27,29 +27,34 @@ export interface PoolContext {
   instances(service: string): readonly ServiceInstance[];
 }
 
-/** What the calls of a pool have in common. */
 export interface PoolParts {
   /** The contract of the caller. */
   readonly wanted: ServiceDescription;
-  /** The method that is called; `undefined` for a pool that is only asked who can be reached. */
+  /** The method that is called. `undefined` for a pool that is only used to count reachable instances. */
   readonly method: string | undefined;
   readonly limits: TargetLimits;
   readonly balancer: Balancer;
 }
 
 /**
- * The instances at which one method can be called. The list is built again at the first call after something has changed in the cluster,
- * so other calls only read it. Nothing refers to a pool but its client, so both can be collected together.
+ * Chooses the instance for each call of one method. `choose` narrows the compatible, reachable instances by the call's
+ * filter, by earlier failed attempts, and by circuit breakers and in-flight limits. The balancing strategy then picks
+ * one.
+ *
+ * The lists are rebuilt at the first call after a change in the cluster, so other calls only read them. Only its client
+ * refers to a pool, so both can be garbage-collected together.
  */
 export class TargetPool {
   readonly #context: PoolContext;
   readonly #parts: PoolParts;
+  /** All compatible instances, reachable or not. A target survives refreshes, and with it its statistics. */
   readonly #targets = new Map<ServiceInstance, Target>();
   #reachable: readonly Target[] = [];
-  /** Those of them that a call without a filter may use. */
+  /** The reachable targets that a call without a filter may use. See `#prefer`. */
   #near: readonly Target[] = [];
-  /** The same for a call that only names a node, as most calls of built-in services do. */
+  /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #atNode = new Map<string, readonly Target[]>();
+  /** The context's `revision` for which the lists were built. */
   #revision = -1;
 
   constructor(context: PoolContext, parts: PoolParts) {
@@ -159,7 +164,10 @@ export class TargetPool {
     this.#atNode.clear();
   }
 
-  /** A node that stops calls the program's own instances only if there are no others. */
+  /**
+   * Prefers instances in this cluster to those of edges. A stopping node also avoids its own instances of the program's
+   * services, if there are others.
+   */
   #prefer(targets: readonly Target[]): readonly Target[] {
     const near = findNear(targets);
     if (this.#context.isLeaving !== true || isSystemService(this.#parts.wanted.name)) return near;
@@ -176,13 +184,16 @@ export class TargetPool {
   }
 }
 
-/** Leaves out instances of edges and of the hub if this cluster has one. */
+/** Omits the instances of edges and of the hub, unless there are no others. */
 function findNear(targets: readonly Target[]): readonly Target[] {
   const near = targets.filter((target) => !isEdgeInstance(target.instance));
   return near.length === 0 || near.length === targets.length ? targets : near;
 }
 
-/** The link of an edge drops the login, so the keys of different users would meet behind it. */
+/**
+ * Returns true if a target supports idempotency keys. Edge instances do not: their link drops the login, so the keys of
+ * different users would collide.
+ */
 function knowsKeys({ instance, isLocal, link }: Target): boolean {
   return !isEdgeInstance(instance) && (isLocal || link?.peer.capabilities.has(idempotencyCapability) === true);
 }
@@ -192,7 +203,7 @@ function hasClosed(targets: readonly Target[], now: MonotonicMs): boolean {
   return false;
 }
 
-/** Says whether an instance is one of those that the options ask for. */
+/** Returns true if an instance passes the `node`, `instanceId` and `tags` filters of a call. */
 export function matches(target: Pick<Target, 'node' | 'instanceId' | 'tags'>, options: CallOptions): boolean {
   const { node, instanceId, tags } = options;
   if (node !== undefined && target.node !== node) return false;
@@ -209,7 +220,7 @@ function describeFilter({ node, instanceId, tags }: CallOptions): string {
   return parts.join(' ');
 }
 
-/** The names of some nodes, each once. */
+/** Lists the distinct node names for an error message, at most `listedMax`. */
 function listNodes(instances: readonly ServiceInstance[]): string {
   const nodes = [...new Set(instances.map(({ node }) => node))];
   const more = nodes.length - listedMax;

@@ -6,26 +6,26 @@ import type { ServiceInstance } from '../api.js';
 import type { SelectCandidate } from '../service-types.js';
 import type { FoundRoute } from '../serving/route-cache.js';
 
-/** When this node makes no more calls to a method of an instance. */
+/** The limits at which this node stops calling a method of an instance. */
 export interface TargetLimits {
   readonly breaker: BreakerOptions;
-  /** Most unanswered calls. When all instances have them, calls fail as `overloaded`. */
+  /** Maximum number of pending calls. When all instances have reached it, calls fail as `overloaded`. */
   readonly inFlightMax: number;
 }
 
-/** The number of a route on one link, and what is written once it is known there. */
+/** The number of a route on one link, with cached metadata for calls on it. */
 export interface TargetRoute {
   readonly link: Link;
   readonly number: number;
-  /** True when the peer has answered a call that defined the route. */
+  /** True once the peer has responded to a call that defined the route. */
   known: boolean;
-  /** The remaining time in `plain`. Most calls of a client have the same. */
+  /** The remaining time that is encoded in `plain`. It is the same for most calls of a client. */
   plainRemainingMs: number;
   /** The metadata of the last call of depth 1 without headers. */
   plain: Uint8Array | undefined;
 }
 
-/** One method of one instance, with what this node has learnt about it: for choosing an instance and for the breaker. */
+/** One method of one instance, with this node's statistics about it, for load balancing and the circuit breaker. */
 export class Target implements SelectCandidate {
   readonly instance: ServiceInstance;
   readonly isLocal: boolean;
@@ -33,7 +33,7 @@ export class Target implements SelectCandidate {
   readonly #breaker: Breaker;
   /** The link to its node; `undefined` without a link, and for this node itself. */
   link: Link | undefined;
-  /** The node has not answered the membership for a while. */
+  /** True while membership suspects the instance's node. */
   isSuspect = false;
   pending = 0;
   latencyMs = 0;
@@ -60,12 +60,12 @@ export class Target implements SelectCandidate {
     return this.instance.tags;
   }
 
-  /** Says whether calls can reach it: its node answers, and there is a link to it. */
+  /** True if the instance is local, or its node has a link and is not suspect. */
   get reachable(): boolean {
     return this.isLocal || (this.link?.up === true && !this.isSuspect);
   }
 
-  /** For an instance of this node: the route in which its server remembers the handler. */
+  /** For a local instance: the route object in which `RpcServer` caches the method lookup. */
   localRoute(service: string, method: string): FoundRoute {
     this.#localRoute ??= { route: { service, instanceId: this.instanceId, method }, method: undefined, revision: -1 };
     return this.#localRoute;
@@ -81,7 +81,7 @@ export class Target implements SelectCandidate {
     this.#breaker.begin(now);
   }
 
-  /** A call ended. `peerFailed`: the peer caused the failure, not the handler or the caller. */
+  /** Records the end of a call. `peerFailed` means that the peer caused the failure, not the handler or the caller. */
   end(now: MonotonicMs, startedAt: MonotonicMs, peerFailed: boolean): void {
     this.pending -= 1;
     this.#breaker.end(now, peerFailed);

@@ -26,15 +26,25 @@ import type { AnswerPort, ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
 
 /**
- * One call with one answer or none. The object implements four interfaces: the request of a stream, its sink, an entry of a `CallQueue` and the
- * port of a local answer. So a call allocates one object and one promise, no closures and no timer.
+ * The calling side of one request-response or one-way call. `callOnce` creates it and calls `begin`.
+ *
+ * Each attempt chooses an instance, and opens an RSocket stream or starts a local `ServedCall`. After a failure,
+ * `RetryPolicy` decides whether the call waits and tries again. It settles with the response, the last failure, its
+ * deadline, its signal or the node's stop. A one-way call succeeds as soon as it is handed over.
+ *
+ * Invariants: `queue` is set exactly while the call is unsettled, so callbacks check it to ignore late events. At most
+ * one attempt is open, and each `Target.begin` is matched by one `Target.end`. An error says that the call did not run
+ * only if no attempt may have entered a handler.
+ *
+ * This is a hot path. One object serves as the stream's request, its sink, the `CallQueue` entry and the port of a
+ * local handler. So a plain call allocates one object and one promise, with no closures and no timer.
  */
 export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedCall {
   readonly #method: ClientMethod;
   readonly #input: unknown;
   readonly #plan: CallPlan;
   #resolve: (value: unknown) => void = ignoreResult;
-  /** The start of the time until the deadline. */
+  /** The time from which the deadline is measured. */
   #begunAt: MonotonicMs;
   /** Set from `begin` until the call has its result. */
   queue: CallQueue | undefined;
@@ -44,11 +54,13 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   data: Uint8Array = emptyBytes;
   /** The codec that encoded `data`. */
   #codec: Codec | undefined;
+  /** The instance of the current attempt, whose `pending` count includes this call. */
   #target: Target | undefined;
-  /** The current attempt: a stream to another node, or a call of this node. */
+  /** The current attempt: a stream to another node, or a local call. `undefined` between attempts. */
   #current: Stream | ServedCall | undefined;
+  /** True while a long response is decoded in slices. The completion of the stream must not settle the call then. */
   #isDecoding = false;
-  /** The attempts that failed; `undefined` for most calls. */
+  /** The failed attempts. `undefined` until one has failed and is retried. */
   #past: PastAttempts | undefined;
   #timing: Timing | undefined;
 
@@ -80,7 +92,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     return promise;
   }
 
-  /** This node stops. */
+  /** Fails the call because this node is stopping. */
   abandon(error: ClusterError): void {
     this.#giveUp(error, false);
   }
@@ -88,7 +100,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   onDeadline(): void {
     const staleMs = this.#method.shared.turn.staleMs(this.#begunAt);
     if (staleMs > 0) {
-      // The program did other work between the reading of the clock and this call. That time does not count.
+      // The cached clock reading was already stale when this call began, so extend the deadline by that time.
       this.#begunAt = after(this.#begunAt, staleMs);
       return;
     }
@@ -130,30 +142,30 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   }
 
   onCancel(): void {
-    // As above.
+    // The request is all that a call sends.
   }
 
-  /** Part of the request. */
+  /** Implements `StreamRequest`. */
   get kind(): StreamKind {
     return 'rpc';
   }
 
-  /** Part of the request: one answer. */
+  /** Implements `StreamRequest`: the call accepts one response. */
   get credit(): number {
     return 1;
   }
 
-  /** Part of the request. */
+  /** Implements `StreamRequest`. */
   get interaction(): 'fire-and-forget' | 'response' {
     return this.#method.kind === 'one-way' ? 'fire-and-forget' : 'response';
   }
 
-  /** For a handler of this node: its caller. */
+  /** The caller's name, for a local handler. */
   get caller(): string {
     return this.#method.shared.origin.node;
   }
 
-  /** A handler of this node answers. */
+  /** Receives the response of a local handler. */
   answer(value: unknown): void {
     if (this.queue === undefined) return;
     this.#succeed(this.#method.local.passAnswer(value));
@@ -169,7 +181,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 
   fail(error: ClusterError, ran: boolean): void {
     if (this.queue === undefined) return;
-    // Written and read as for a link, so that an error looks the same wherever the handler ran.
+    // Encode and decode the error as for a link, so that it looks the same wherever the handler ran.
     const { origin } = this.#method.shared;
     this.#failed(readError(writeError(error, ran, origin), origin.node), !ran, false);
   }
@@ -227,11 +239,11 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
       this.#failed(served, true, false);
       return;
     }
-    // The caller of a one-way method would not hear a later refusal.
+    // A one-way call resolves before its handler starts, so check now whether it would be rejected.
     const refusal = kind === 'one-way' ? served.findRefusal(input) : undefined;
     if (refusal !== undefined) return this.#failed(refusal, true, false);
     this.#current = served;
-    // Later, so that a handler never runs inside the caller's own call, as with other nodes.
+    // Start in a microtask, so that a local handler, like a remote one, never runs inside the caller's own call.
     void resolved.then(() => served.start(input));
     if (kind === 'one-way' && this.queue !== undefined) this.#succeed(undefined);
   }
@@ -241,7 +253,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     const { routes } = this.#method.shared;
     const { route } = target;
     const { depth, headers } = this.#plan;
-    // The last call of depth 1 without headers had the same metadata.
+    // Reuse the metadata of the last call of depth 1 without headers, if its remaining time was the same.
     const isPlain = depth === 1 && headers === undefined && route?.link === link;
     if (isPlain && route.plain !== undefined && route.plainRemainingMs === this.#remainingMs(now)) return route.plain;
     return routes.write(target, link, this.#method, this.#head(now));
@@ -250,7 +262,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   #remainingMs(now: MonotonicMs): number {
     const { timeoutMs } = this.#plan;
     if (timeoutMs === Number.POSITIVE_INFINITY) return 0;
-    // The first attempt has all the time. A difference of two readings would sometimes be rounded up.
+    // The first attempt has the full timeout. Computing it as a difference of two times would sometimes round it up.
     return Math.max(1, Math.ceil(this.#past === undefined ? timeoutMs : this.deadlineAt - now));
   }
 
@@ -259,7 +271,10 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     return { remainingMs: this.#remainingMs(now), depth, headers };
   }
 
-  /** Encodes the input. A retry on another link sends the same value again, in a form that every link can carry. */
+  /**
+   * Encodes the input, and returns false if that fails the attempt. A retry on another link converts the bytes to a
+   * form that every link can carry.
+   */
   #encode(codec: Codec): boolean {
     const before = this.#codec;
     try {
@@ -273,7 +288,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     }
   }
 
-  /** The call may end meanwhile, by its deadline or its signal. */
+  /** Decodes a long response in slices. The call may end meanwhile, by its deadline or its signal. */
   #readLong(payload: PayloadView, codec: LinkCodec): void {
     this.#isDecoding = true;
     const receiver: ValueReceiver = {
@@ -286,7 +301,10 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     new LongValueQueue(this.#method.shared.clock, codec, receiver).add(payload);
   }
 
-  /** The link of an earlier attempt may still send the input. */
+  /**
+   * Returns the encoded input to the buffer pool, if the link has copied it. Not after a retry, because the link of an
+   * earlier attempt may still send it.
+   */
   #releaseInput(codec: Codec): void {
     const current = this.#current;
     const isCopied = current !== undefined && 'isRequestCopied' in current && current.isRequestCopied;
@@ -299,13 +317,16 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     this.#resolve(value);
   }
 
-  /** A waiting call has only the `resolve` function of its promise: one object less for the garbage collector to copy. */
+  /**
+   * Rejects by resolving with a rejected promise. A pending call thus holds no `reject` function, which is one object
+   * less for the garbage collector to copy.
+   */
   #reject(cause: ClusterError, needsCaller: boolean): void {
     this.#method.shared.counters.failed.add();
     this.#resolve(needsCaller ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
-  /** One attempt failed. Starts another one or ends the call. */
+  /** Handles a failed attempt: schedules a retry, or rejects the call. */
   #failed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
     const { shared } = this.#method;
     const target = this.#target;
@@ -317,9 +338,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#settle();
-      // A refusal speaks only for the last attempt.
+      // `notExecuted` applies only to the last attempt. If an earlier one may have run, report its error instead.
       const told = notExecuted ? (past?.mayHaveRun ?? error) : error;
-      // A refusal by this node is mostly made inside the caller's own call, and has its queue already.
+      // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
       this.#reject(told, !notExecuted || told.node !== undefined);
       return;
     }
@@ -342,7 +363,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     return retry.decide({ code: error.code, notExecuted, idempotent, attempt });
   }
 
-  /** Ends the call from this side and cancels it at the other. */
+  /** Ends the call from this side and cancels its attempt. */
   #giveUp(reason: ClusterError, peerFailed: boolean): void {
     if (this.queue === undefined) return;
     const current = this.#current;
@@ -350,7 +371,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     this.#leaveTarget(peerFailed);
     this.#settle();
     current?.cancel(error);
-    // Only the error of a deadline belongs to this call alone.
+    // Only a deadline error belongs to this call alone, so only its stack may be replaced.
     this.#reject(error, error.code === 'deadline-exceeded');
   }
 
@@ -358,7 +379,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     const current = this.#current;
     if (this.#past?.mayHaveRun !== undefined) return true;
     if (current === undefined) return false;
-    // A stream to another node does not say it.
+    // For a remote attempt it is unknown whether the handler was entered, so assume that it was.
     return 'isEntered' in current ? current.isEntered : true;
   }
 
@@ -367,7 +388,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     if (target === undefined) return;
     this.#target = undefined;
     const { clock, turn } = this.#method.shared;
-    // A cached reading costs a promise, which pays only if other answers share it.
+    // A cached clock reading costs a promise, which pays off only if other responses share it.
     const now = target.pending > 1 ? turn.now() : clock.now();
     target.end(now, this.#past?.retriedAt ?? this.#begunAt, peerFailed);
   }
@@ -379,6 +400,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     this.#plan.abort?.stop();
   }
 
+  /** Records that the peer knows the route number, so that later calls need not define it. */
   #markKnown(): void {
     const route = this.#target?.route;
     const current = this.#current;
@@ -391,9 +413,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 interface PastAttempts {
   readonly count: number;
   readonly targets: readonly Target[];
-  /** The error of the last one that may have entered a handler. */
+  /** The error of the last attempt that may have entered a handler. */
   readonly mayHaveRun: ClusterError | undefined;
-  /** The start of the next attempt. */
+  /** Start time of the retry that followed these attempts, once it has begun. */
   retriedAt: MonotonicMs | undefined;
 }
 

@@ -21,7 +21,7 @@ export interface Invocation {
   readonly options: RpcInvokeOptions;
 }
 
-/** Makes a call with one answer, by name. */
+/** Makes a request-response or one-way call by name. */
 export async function invoke(
   clients: RpcClients,
   { service, method: name, input, options }: Invocation,
@@ -37,9 +37,9 @@ export async function invoke(
   }
 }
 
-/** Makes a call with many items, by name. */
+/** Makes a stream call by name. */
 export function invokeStream(clients: RpcClients, invocation: Invocation): AsyncGenerator<unknown, void, undefined> {
-  // A name that is no string is refused by the first read.
+  // A name that is not a string is rejected at the first read.
   const caller = typeof invocation.service === 'string' ? captureCaller(clients.shared, invocation.service) : undefined;
   return closableGenerator((closed) => readStream(clients, invocation, caller, closed));
 }
@@ -66,7 +66,7 @@ async function* readStream(
   }
 }
 
-/** Calls a method of all instances that have it, and collects the answers and errors. */
+/** Calls a method on all instances that have it, and collects the responses and errors. */
 export async function callAll(
   clients: RpcClients,
   contract: ServiceContract,
@@ -100,7 +100,9 @@ function checkSingle(service: string, name: string, kind: MethodKind): void {
   throw new ClusterError('incompatible', `${service}.${name} is a ${kind}, not a call`);
 }
 
-/** Converts a `CancelToken` to a signal. The second part ends the listening to the token. */
+/**
+ * Converts the `cancel` token of the options to a signal. Also returns the function that stops listening to the token.
+ */
 function toCallOptions(options: RpcInvokeOptions): readonly [CallOptions, Unlisten] {
   const { cancel, holdItems: _holdItems, ...rest } = options;
   if (cancel === undefined) return [rest, () => undefined];

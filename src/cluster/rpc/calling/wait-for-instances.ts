@@ -3,7 +3,6 @@ import { ClusterError, notRun } from '../../../base/errors.js';
 import type { ServiceDescription } from '../api.js';
 import type { RpcClients } from './rpc-clients.js';
 
-/** What to wait for. */
 export interface Wanted {
   readonly service: ServiceDescription;
   readonly instancesMin: number;

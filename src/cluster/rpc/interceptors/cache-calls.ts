@@ -10,27 +10,30 @@ import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `cacheCalls`. */
 export interface CacheCallsOptions extends MethodSelection {
-  /** How long an answer is used, in milliseconds from the start of its call. */
+  /** How long a response is used, in milliseconds from the start of its call. */
   readonly ttlMs: number;
-  /** Memory for answers. Above it, the oldest answers are removed. @defaultValue 16 MiB */
+  /** Memory for responses. Above it, the oldest are removed. @defaultValue 16 MiB */
   readonly bytesMax?: number;
-  /** Says who may share an answer, such as a user or a tenant. Without a string from it, calls need the same `meta` and headers. */
+  /**
+   * Returns the scope within which responses are shared, such as a user or a tenant. If it returns no string, calls
+   * need the same `meta` and headers.
+   */
   readonly keyScope?: NonNullable<RegisterOptions['keyScope']>;
   /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
   readonly now?: () => number;
 }
 
-/** A client interceptor that remembers answers. */
+/** A client interceptor that caches responses. */
 export interface CallCache extends ClientInterceptor {
-  /** Forgets all answers, also those of calls that are still running. */
+  /** Forgets all responses, also those of calls that are still running. */
   clear(): void;
-  /** `hits` were answered without a call of their own. */
+  /** Returns the counters. `hits` are the calls that got a response without being sent. */
   stats(): { readonly hits: number; readonly misses: number; readonly bytes: number };
 }
 
 /**
- * Answers a repeated call from memory. Calls are equal if method, input, headers and the chosen instances are. Errors, streams and
- * calls with an idempotency key are not cached. Throws `invalid-options`.
+ * Serves repeated calls from memory. Calls are equal if method, input, headers and the chosen instances are. Errors,
+ * streams and calls with an idempotency key are not cached. Throws `invalid-options`.
  */
 export function cacheCalls(options: CacheCallsOptions): CallCache {
   checkOptionNames(options, optionNames, 'cacheCalls');
@@ -58,7 +61,7 @@ export function cacheCalls(options: CacheCallsOptions): CallCache {
 }
 
 const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'keyScope', 'now']);
-/** An estimate of the memory of an entry beside its key and answer. */
+/** Estimated memory of an entry beside its key and response. */
 const entryBytes = 400;
 
 type Settings = Required<Omit<CacheCallsOptions, 'methods'>>;
@@ -66,16 +69,16 @@ type Next = Parameters<ClientInterceptor>[1];
 
 interface Entry {
   readonly expiresAt: number;
-  /** Answers are kept as bytes, so that no caller can change the answer of another. */
+  /** The response as bytes, so that no caller can mutate the response of another. */
   readonly answer: Promise<Uint8Array>;
-  /** 0 while the call runs. */
+  /** Accounted size of the entry. 0 while the call is running. */
   bytes: number;
 }
 
 class Answers {
   readonly #settings: Settings;
   readonly #codec = createMsgpackCodec();
-  /** In the order in which they expire. */
+  /** Entries by key, in the order in which they expire. */
   readonly #entries = new Map<string, Entry>();
   readonly #stats = { hits: 0, misses: 0, bytes: 0 };
 
@@ -86,7 +89,7 @@ class Answers {
   async get(call: OutgoingCall, next: Next): Promise<unknown> {
     const key = this.#keyOf(call);
     const entry = this.#entries.get(key);
-    // A running call cannot obey the deadline or the signal of a second caller.
+    // A caller with its own deadline or signal cannot join a running call, which would ignore them.
     const mayWait = call.options.signal === undefined && call.options.timeoutMs === undefined;
     const isUsable = entry !== undefined && entry.expiresAt > this.#settings.now() && (entry.bytes > 0 || mayWait);
     const bytes = await (isUsable
@@ -110,7 +113,9 @@ class Answers {
     return createHash('sha256').update(bytes).digest('base64');
   }
 
-  /** As with idempotency keys, no scope joins two logins or edges. */
+  /**
+   * The part of the key that identifies the caller. As with idempotency keys, a scope never spans two logins or edges.
+   */
   #ownerOf(headers: Texts = noTexts): unknown {
     const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });
     return typeof scope === 'string' ? [scope, headers[userHeader], headers[viaHeader]] : headers;
@@ -122,7 +127,7 @@ class Answers {
       this.#stats.hits += 1;
       return answer;
     } catch (error) {
-      // The first caller gave up. That is no reason to fail the second one.
+      // The first caller cancelled, which must not fail the second.
       if (readField(error, 'code') === 'cancelled') return load();
       throw error;
     }
@@ -131,7 +136,8 @@ class Answers {
   async #load(key: string, call: OutgoingCall, next: Next): Promise<Uint8Array> {
     this.#stats.misses += 1;
     const expiresAt = this.#settings.now() + this.#settings.ttlMs;
-    // A handler of this node must not see more of an instance than the key has, such as its private fields.
+    // Pass the input as a remote handler would get it. A local one must not see data that the key omits, such as
+    // private fields.
     const sent = { ...call, input: toReceived(call.input) };
     const answer = Promise.resolve(next(sent)).then((value) => new Uint8Array(this.#codec.encode(value)));
     const entry = { expiresAt, answer, bytes: 0 };
@@ -149,7 +155,7 @@ class Answers {
     entry.bytes = bytes;
     this.#stats.bytes += bytes;
     if (this.#stats.bytes <= this.#settings.bytesMax) return;
-    // Many entries go at once, because each new walk of a Map passes its deleted entries again.
+    // Evict a batch, because each new iteration of a Map has to skip its deleted entries again.
     for (const key of this.#entries.keys()) {
       if (this.#stats.bytes <= this.#settings.bytesMax * 0.9) return;
       this.#remove(key);

@@ -5,13 +5,16 @@ import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `fallbackCalls`. */
 export interface FallbackCallsOptions extends MethodSelection {
-  /** Returns the answer of a failed call, or a promise of it. If it throws, the call fails with that error. */
+  /** Returns the result for a failed call, or a promise of it. If it throws, the call fails with that error. */
   readonly answer: (error: ClusterError, call: OutgoingCall) => unknown;
   /** The errors that get a fallback. @defaultValue those that say that the service is missing, overloaded or too slow */
   readonly codes?: readonly ErrorCode[];
 }
 
-/** A client interceptor that gives another answer when a call has failed after all retries. Throws `invalid-options`. */
+/**
+ * A client interceptor that returns a fallback result when a call has failed after all retries. Throws
+ * `invalid-options`.
+ */
 export function fallbackCalls(options: FallbackCallsOptions): ClientInterceptor {
   checkOptionNames(options, optionNames, 'fallbackCalls');
   const { methods, answer, codes = outageCodes } = options;

@@ -8,11 +8,11 @@ import { createMethodFilter, type MethodSelection } from './method-filter.js';
 export interface LimitCallsOptions extends MethodSelection {
   /** Calls in a second that this node accepts, for all selected methods together. It may be below 1. */
   readonly perSecond: number;
-  /** Calls that are accepted at once after a pause. @defaultValue `perSecond`, rounded up */
+  /** Calls that are accepted in one burst after a pause. @defaultValue `perSecond`, rounded up */
   readonly burst?: number;
   /** Gives each returned key its own limit, such as `({ caller }) => caller`. @defaultValue one limit for all calls */
   readonly by?: (context: CallContext) => string;
-  /** Most keys that are in use at the same time. Further keys share one limit. @defaultValue 10000 */
+  /** Maximum number of keys in use at the same time. Further keys share one limit. @defaultValue 10000 */
   readonly keysMax?: number;
   /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
   readonly now?: () => number;
@@ -46,7 +46,7 @@ class Buckets {
   readonly #perSecond: number;
   readonly #burst: number;
   readonly #keysMax: number;
-  /** `undefined` is the key that all keys above the limit share. */
+  /** Buckets by key. All keys beyond `keysMax` share the bucket of `undefined`. */
   readonly #buckets = new Map<string | undefined, RateLimit>();
   #sweptAtMs = -Infinity;
 

@@ -1,6 +1,6 @@
 import { optionError } from '../../../base/option-checks.js';
 
-/** The option that all ready interceptors have. */
+/** The option that all built-in interceptors have. */
 export interface MethodSelection {
   /** The methods that the interceptor is for: `service/method`, or `service/*` for all methods of a service. */
   readonly methods: readonly string[];

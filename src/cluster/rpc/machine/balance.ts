@@ -6,9 +6,9 @@ import { findRendezvous } from '../../../base/rendezvous.js';
 export interface Candidate {
   readonly node: string;
   readonly isLocal: boolean;
-  /** Calls of this node that the instance has not answered yet. */
+  /** Number of this node's calls to the instance that are still pending. */
   readonly pending: number;
-  /** Moving average of its response time; 0 before the first answer. */
+  /** Moving average of the instance's response time; 0 before the first response. */
   readonly latencyMs: number;
 }
 
@@ -65,7 +65,10 @@ export class Balancer {
     }
   }
 
-  /** The better of two random ones (Mitzenmacher, 2001). When all callers choose the best of all, they all choose the same one. */
+  /**
+   * Power of two choices (Mitzenmacher, 2001): picks the better of two random candidates. If all callers picked the
+   * best of all, they would all pick the same one.
+   */
   #twoChoices<T extends Candidate>(from: readonly T[], isBetter: (left: T, right: T) => boolean): T | undefined {
     const first = this.#random.below(from.length);
     const second = (first + 1 + this.#random.below(from.length - 1)) % from.length;
@@ -83,12 +86,15 @@ function isLessPending(left: Candidate, right: Candidate): boolean {
   return left.pending < right.pending;
 }
 
-/** Compares response times, multiplied by the open calls. An instance without an answer so far is tried first. */
+/**
+ * Compares response times, weighted by the pending calls. An instance that has not responded yet wins, so that it gets
+ * measured.
+ */
 function isFaster(left: Candidate, right: Candidate): boolean {
   return left.latencyMs * (left.pending + 1) < right.latencyMs * (right.pending + 1);
 }
 
-/** A moving average over about the last ten answers. It rises faster than it falls. */
+/** Updates a moving average over about the last ten responses. It rises faster than it falls. */
 export function moveLatency(averageMs: number, sampleMs: number): number {
   if (averageMs === 0) return sampleMs;
   return averageMs + (sampleMs - averageMs) * (sampleMs > averageMs ? 0.3 : 0.1);

@@ -12,10 +12,12 @@ export interface BreakerOptions {
   readonly openMs: number;
 }
 
-/** Defaults: it opens when half of at least 20 calls in 10 s fail, as is usual for circuit breakers. */
+/** Defaults: the breaker opens when half of at least 20 calls in 10 s fail, which is typical for circuit breakers. */
 export const breakerDefaults: BreakerOptions = { windowMs: 10_000, callsMin: 20, failurePercent: 50, openMs: 5000 };
 
-/** `closed`: calls are made. `open`: no calls. `trying`: one call is made, and its result decides. */
+/**
+ * `closed`: calls are allowed. `open`: they are not. `trying` (half-open): one call is made, and its result decides.
+ */
 export type BreakerState = 'closed' | 'open' | 'trying';
 
 /**
@@ -43,14 +45,14 @@ export class Breaker {
     return this.#state === 'closed' || (this.#retryAt !== undefined && now >= this.#retryAt);
   }
 
-  /** A call begins. */
+  /** Records the start of a call. Unless the breaker is closed, this is the half-open call. */
   begin(now: MonotonicMs): void {
     if (this.#state === 'closed') return;
     this.#state = 'trying';
     this.#retryAt = after(now, this.#options.openMs);
   }
 
-  /** A call ended. `failed` means that the peer caused the failure, not the handler or the caller. */
+  /** Records the end of a call. `failed` means that the peer caused the failure, not the handler or the caller. */
   end(now: MonotonicMs, failed: boolean): void {
     if (this.#state === 'trying') {
       if (failed) this.#open(now);

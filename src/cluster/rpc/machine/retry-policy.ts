@@ -11,9 +11,9 @@ export interface RetryOptions {
   readonly baseMs: number;
   /** Longest delay. */
   readonly delayMaxMs: number;
-  /** Most retries as a percentage of calls, so that retries cannot make an overload much worse. */
+  /** Maximum retries as a percentage of calls, so that retries cannot make an overload much worse. */
   readonly budgetPercent: number;
-  /** Most retries that unused budget may add up to. */
+  /** Maximum number of retries that can accumulate as unused budget. */
   readonly budgetMax: number;
 }
 
@@ -26,7 +26,10 @@ export const retryDefaults: RetryOptions = {
   budgetMax: 64,
 };
 
-/** The key of an internal option of calls: the errors that the caller retries itself. They end the call at once, so that only one layer retries. */
+/**
+ * Key of an internal call option that selects the errors which the caller retries itself. They end the call
+ * immediately, so that only one layer retries.
+ */
 export const retriedByCaller: unique symbol = Symbol('retriedByCaller');
 
 /** The part of the options of a call that says which layer retries. */
@@ -56,12 +59,14 @@ const retryableCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
- * Decides about retries. Only work that certainly did not run, or that may run twice, is retried. Retries of work that did not run are
- * outside of the budget, because they added no load, unless the peer was overloaded.
+ * Decides whether and when a failed attempt is retried. Only calls that certainly did not run, or are idempotent, are
+ * retried. Retries draw on a budget that new calls refill. A retry of a call that did not run is free, because that
+ * added no load, unless the peer was overloaded.
  */
 export class RetryPolicy {
   readonly #options: RetryOptions;
   readonly #random: Random;
+  /** Number of retries that the budget currently allows. May be fractional. */
   #saved: number;
 
   constructor(options: RetryOptions, random: Random) {
@@ -70,7 +75,7 @@ export class RetryPolicy {
     this.#saved = options.budgetMax;
   }
 
-  /** A new call begins. */
+  /** Adds a new call's share to the retry budget. */
   earn(): void {
     if (this.#saved < this.#options.budgetMax) this.#saved += this.#options.budgetPercent / 100;
   }
@@ -84,7 +89,7 @@ export class RetryPolicy {
       if (this.#saved < 1) return undefined;
       this.#saved -= 1;
     }
-    // One node refused, others may accept: the first retry goes to another one at once.
+    // Another node may accept what one has rejected, so the first retry has no delay.
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
     const { baseMs: backoffMs, delayMaxMs: backoffMaxMs } = this.#options;
     return retryDelayMs({ backoffMs, backoffMaxMs }, failure.attempt - 1, this.#random);

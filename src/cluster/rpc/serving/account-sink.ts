@@ -10,7 +10,11 @@ export function beyondCredit(): ClusterError {
   return new ClusterError('protocol', 'the caller sent more items than it had credit for');
 }
 
-/** Stands before the sink of a call from an account, or with a long input that another node has passed on. Its values may be decoded later, so the call begins and its input ends only after them. */
+/**
+ * Wraps the sink of a served call whose input may be decoded asynchronously: a call from an account, or one with a long
+ * input that another node has forwarded. It starts the call only when the first value is decoded, and ends the input
+ * only after the last.
+ */
 export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
@@ -30,7 +34,7 @@ export class AccountSink implements StreamSink, ValueReceiver {
     this.#queue = openQueue(this);
   }
 
-  /** A channel may begin without an item. */
+  /** Starts the call with its first value. `payload` is `undefined` for a channel that begins without an item. */
   start(payload: PayloadView | undefined): void {
     if (payload === undefined) this.take(undefined);
     else this.#queue.add(payload);

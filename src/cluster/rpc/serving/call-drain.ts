@@ -1,26 +1,29 @@
 import type { ClusterError } from '../../../base/errors.js';
 import type { ServedCall } from './served-call.js';
 
-/** A streaming call, or a request that an iterator answers. It may never end. */
+/** A streaming call, or a request whose reply is an iterator, as a stopping node sees it. It may never end. */
 export interface OpenStream {
-  /** Its reader is on this node. */
+  /** True if the reader is on this node. */
   readonly isLocal: boolean;
-  /** Items that it has sent or received. */
+  /** Number of items sent or received so far. */
   readonly itemCount: number;
-  /** Items that its reader takes now. */
+  /** Number of items that the reader accepts now. */
   readonly credit: number;
-  /** After its end: a promise while its source closes. */
+  /** After the stream has ended: a promise that settles when its source has closed. */
   readonly closing: unknown;
   /** Fails the reader, aborts the handler's signal, and closes the source. */
   refuse(error: ClusterError): void;
 }
 
-/** The services of the program on a node that stops. Built-in services go on. */
+/** Controls for draining the program's services on a stopping node. Built-in services keep running. */
 export interface CallDrain {
-  /** Withdraws the services, waits until the other nodes know it, and then refuses them. This node can still call. */
+  /**
+   * Withdraws the services, waits until the other nodes know it, and then rejects their calls. This node can still call
+   * them.
+   */
   withdraw(timeoutMs: number): Promise<void>;
-  /** Their running calls. */
+  /** The running calls of these services. */
   list(): readonly (OpenStream & Pick<ServedCall, 'isLive' | 'isOpenEnded'>)[];
-  /** Their handlers that still run although their calls have ended. */
+  /** Number of handlers that still run although their calls have ended. */
   countLate(): number;
 }

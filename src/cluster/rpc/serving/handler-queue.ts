@@ -3,14 +3,18 @@ import { ClientScheduler } from '../../link/client-scheduler.js';
 import type { TurnClock } from '../turn-clock.js';
 import type { ServedCall, ServingContext } from './served-call.js';
 
-/** Calls begin to wait when those of one read have taken this long. Thousands of cheap calls stay below it. */
+/** Calls are queued once the current run of calls has taken this long. Thousands of cheap calls stay below it. */
 const runMsMax = 100;
-/** Only the time ends a slice. With a limit on their number, cheap calls could arrive faster than they leave the queue. */
+/**
+ * Scheduler cost of one call. It is 0 so that only time ends a slice: with a limit on their number, cheap calls could
+ * arrive faster than they leave the queue.
+ */
 const callCost = 0;
 
 /**
- * Runs the handlers of a program in time slices once calls come faster than they end. One read can bring seconds of their work, and gossip, Raft and
- * leases would wait for all of it. The methods take turns. Waiting calls count for `servedMax`.
+ * Runs the program's handlers in time slices once calls arrive faster than they complete. One socket read can bring
+ * seconds of handler work, which would block gossip, Raft and leases. The methods are served round-robin. Queued calls
+ * count towards `servedMax`.
  */
 export class HandlerQueue {
   readonly #turn: TurnClock;
@@ -26,7 +30,10 @@ export class HandlerQueue {
     return this.#size;
   }
 
-  /** Starts a call with one answer, now or later. Built-in services never wait: they carry replication, and rely on the order of a link. */
+  /**
+   * Starts a request-response call, now or later. Built-in services are never queued: they carry replication, and rely
+   * on the order of a link.
+   */
   start(call: ServedCall, input: unknown): void {
     if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);
     call.wait(input);

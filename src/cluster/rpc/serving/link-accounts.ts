@@ -16,18 +16,30 @@ import { CreditedQueue } from '../credited-queue.js';
 import type { ServerInterceptor } from '../service-types.js';
 import type { ServingContext } from './served-call.js';
 
-/** A value is decoded in one step, so it has the limit of a body of the HTTP API. */
+/**
+ * Maximum encoded size of a value from an RSocket client. It is decoded in one step, so it has the same limit as a body
+ * of the HTTP API.
+ */
 const valueBytesMax = 1_048_576;
-/** What the parts of such a value may take. Readings of that size take half of it. */
+/**
+ * Maximum heap size of such a value when decoded. A value of `valueBytesMax` that consists of readings takes half of
+ * it.
+ */
 const valueHeapBytesMax = 16_777_216;
-/** What an open call costs besides its headers and values. */
+/** Memory that is charged for an open call besides its headers and values. */
 const callBytes = 4096;
-/** The items that wait in a channel are counted in amounts of at least this size, because counting takes longer than a small event. */
+/**
+ * The queued items of a channel are charged in batches of at least this size, because the accounting costs more than a
+ * small event.
+ */
 const stepBytes = 4096;
 
 const scanner = new MsgpackScanner();
 
-/** The accounts that call over links: edges, and RSocket clients of other libraries. Their principals decide, as at every way in. */
+/**
+ * Enforces permissions and quotas for the accounts that call over links: edges, and RSocket clients of other libraries.
+ * As at every other entry point, the account's principal decides.
+ */
 export class LinkAccounts {
   readonly #access: Pick<Access, 'principalOf'>;
   readonly #usage: Usage;
@@ -38,7 +50,10 @@ export class LinkAccounts {
     this.#usage = usage;
   }
 
-  /** Counts the connection of an RSocket client until the returned function is called, and calls `end` when its account changes or the heap is full. Throws `unauthorized` or `overloaded`. */
+  /**
+   * Counts the connection of an RSocket client until the returned function is called. Calls `end` when the account
+   * changes or the heap is full. Throws `unauthorized` or `overloaded`.
+   */
   connect(account: string, end: (why?: string) => void): Unlisten {
     const principal = this.#access.principalOf(account);
     if (!principal.hasAny('call')) throw new ClusterError('unauthorized', `account ${account} may call no service`);
@@ -79,19 +94,25 @@ export class LinkAccounts {
   }
 }
 
-/** What one call of an account counts against its quotas and the heap. */
+/** Charges the memory of one call to the quotas of its account and to the heap guard. */
 export class AccountCall {
   readonly #principal: Principal;
   readonly #usage: Usage;
   readonly #onEnd: () => void;
-  /** One for each value that the handler has not taken, the oldest first. The input of a call without a channel counts until the end. */
+  /**
+   * One entry for each value that the handler has not consumed, oldest first. `undefined` if the value is charged with
+   * a later one. The input of a call that is not a channel is charged until the call ends.
+   */
   readonly #releases: ((() => void) | undefined)[] = [];
-  /** Of the newest values, which no release covers yet. */
+  /** Size of the newest values that have not been charged yet, because they are below `stepBytes`. */
   #uncountedBytes = 0;
-  /** Values that the handler has taken before they were held. */
+  /** Number of values that the handler consumed before `hold` was called for them. */
   #takenEarly = 0;
   #isEnded = false;
-  /** The method takes bytes of any length. A client can ask for the codec of bytes at every method, so that codec does not tell. */
+  /**
+   * True for a `raw` method, which takes bytes of any length. The codec does not show this, because a client can choose
+   * the raw codec for any method.
+   */
   isRaw = false;
 
   constructor(principal: Principal, usage: Usage, onEnd: () => void) {
@@ -111,7 +132,10 @@ export class AccountCall {
     if (!this.isRaw) checkWeight(payload.data(), codec);
   }
 
-  /** Counts a value until the handler has taken it. Call it after a channel has got the value, so that only one that waits can fail. Throws `overloaded`. */
+  /**
+   * Charges a value until the handler has consumed it. Call it after the channel has received the value, so that only a
+   * value that is queued can be rejected. Throws `overloaded`.
+   */
   hold(value: unknown): void {
     if (this.#isEnded) return;
     if (this.#takenEarly > 0) {
@@ -123,7 +147,10 @@ export class AccountCall {
     this.#uncountedBytes = bytes < stepBytes ? bytes : 0;
   }
 
-  /** The context for this call. Its first interceptor gets the queue of a channel, and so learns when the handler takes a value. */
+  /**
+   * Returns the serving context for this call. It adds an interceptor that hooks into the queue of a channel, to learn
+   * when the handler consumes a value.
+   */
   toContext(shared: ServingContext): ServingContext {
     const watch: ServerInterceptor = (input, _call, next) => {
       if (input instanceof CreditedQueue) input.onTaken = () => this.#onTaken();
@@ -138,7 +165,7 @@ export class AccountCall {
     if (this.#releases.length === 0) this.#uncountedBytes = 0;
   }
 
-  /** Idempotent. */
+  /** Releases all charges of the call. Idempotent. */
   end(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
@@ -154,7 +181,7 @@ function checkWeight(bytes: Uint8Array, { name }: Codec): void {
     const range = { bytes, start: 0, end: length };
     const parts =
       name === jsonCodec.name ? findJsonHeapBytes(bytes) : scanner.weigh(range, plainMode, valueHeapBytesMax);
-    // The codec says what is wrong with malformed bytes.
+    // Malformed bytes pass here, so that the codec reports the error.
     if (typeof parts === 'string' || parts <= valueHeapBytesMax) return;
   }
   const text = `a value may have ${valueBytesMax} bytes, and its parts may take ${valueHeapBytesMax} of memory; send it in parts`;

@@ -6,25 +6,27 @@ import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
 import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { LinkCodec } from '../link-values.js';
 
-/** A shorter value is decoded in one step, by the fastest way. */
+/** Size from which a value is decoded in slices. A shorter one is decoded in one step, which is faster. */
 const longInputBytes = 65_536;
-/** The bytes of one account that may wait. They lie outside the heap. */
+/** Maximum bytes of one account that may wait to be decoded. They are stored outside the heap. */
 const waitingBytesMax = 268_435_456;
-/** What a waiting value costs besides its bytes. */
+/** Memory that is charged for a queued value besides its bytes. */
 const entryBytes = 4096;
 
-/** Work on a long input before its handler gets it. No other long value is decoded meanwhile, so decoded values do not pile up. */
+/**
+ * Preprocessing of a long input before its handler gets it. No other long value is decoded meanwhile, so decoded values
+ * do not pile up.
+ */
 export type Preparation = (input: unknown) => Sliced<void>;
 
 const preparations = new WeakMap<object, Preparation>();
 
-/** Gives a handler a preparation, and returns the handler. */
+/** Attaches a preparation to a handler, and returns the handler. */
 export function withPreparation<Handler extends object>(prepare: Preparation, handler: Handler): Handler {
   preparations.set(handler, prepare);
   return handler;
 }
 
-/** See `withPreparation`. */
 export function findPreparation(handler: object): Preparation | undefined {
   return preparations.get(handler);
 }
@@ -39,7 +41,7 @@ export class LongInputs {
   }
 
   open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueQueue {
-    /** Each takes one value out of the queue. */
+    /** One function per queued value, which removes it from the queue. */
     const waiting = new Set<() => void>();
     let last: (() => void) | undefined;
     const close = (): void => {
@@ -79,7 +81,8 @@ export class LongInputs {
             receiver.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
             return;
           }
-          // Chunks of streams are long, but have few parts. They must not wait behind other values.
+          // Try one slice first. Chunks of streams are long but have few parts, so they decode in one slice and must
+          // not wait behind other values.
           const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
           if (first?.done === true) receiver.take(first.value);
           else wait(payload);

@@ -5,7 +5,10 @@ import type { ServedMethod } from './registration.js';
 
 type Result = StandardSchemaV1.Result<unknown>;
 
-/** The method for callers from outside: a `null` field that its schema refuses counts as absent, because Python and Jackson write unset fields so. */
+/**
+ * Adapts a method for external callers: a `null` field that its schema rejects counts as absent, because Python and
+ * Jackson write unset fields as `null`.
+ */
 export function withOptionalNulls(method: ServedMethod): ServedMethod {
   const standard = method.input?.['~standard'];
   if (standard === undefined) return method;
@@ -28,7 +31,8 @@ function findNulls(value: unknown, issue: StandardSchemaV1.Issue): (readonly str
   const variants = readField(issue, 'errors');
   if (!Array.isArray(variants)) return [];
   const union = path.reduce((part, key) => readField(part, key), value);
-  // If we removed more than the fewest, another variant could match and lose a `null` that it accepts.
+  // Choose the variant that needs the fewest removals. With more, another variant could match and lose a `null` that it
+  // accepts.
   const [fewest = []] = variants
     .filter((issues) => Array.isArray(issues))
     .map((issues: readonly StandardSchemaV1.Issue[]) => issues.map((inner) => findNulls(union, inner)))
@@ -47,7 +51,10 @@ function isNullField(value: unknown, path: readonly string[]): boolean {
   return !Array.isArray(holder) && path.slice(-1).some((key) => readField(holder, key) === null);
 }
 
-/** It copies what it changes, because a caller in this process still has the value. */
+/**
+ * Returns the value without the fields at `paths`. It copies what it changes, because a caller in this process still
+ * holds the value.
+ */
 function withoutFields(value: unknown, paths: readonly (readonly string[])[]): unknown {
   const below = new Map<string, string[][]>();
   for (const [key = '', ...rest] of paths) {

@@ -29,11 +29,14 @@ export interface ServedMethod {
   readonly idempotent: boolean;
   readonly keepAnswersMs: number;
   readonly keyScope?: RegisterOptions['keyScope'];
-  /** It may never end by itself, so a stopping node waits for it only for a short time. */
+  /** True for a stream or channel that may never end by itself. A stopping node waits for it only briefly. */
   readonly isOpenEnded: boolean;
-  /** Its handler calls another node, which checks the input and keeps the answer for an idempotency key. */
+  /**
+   * Set if the handler forwards the call to another node, which validates the input and stores the response for an
+   * idempotency key.
+   */
   readonly isForwarder?: true;
-  /** That of its registration. */
+  /** The state of the method's registration, shared by all its methods. */
   readonly state?: Registration['state'];
   readonly handler: (input: unknown, context: CallContext) => unknown;
   readonly prepare?: Preparation | undefined;
@@ -53,8 +56,8 @@ export interface Registration {
 }
 
 /**
- * Marks the handler of a stream that carries the answer to a request, so that a stopping node waits for it as for a call. The symbol is global,
- * because the entries for NestJS can import only what the package exports.
+ * Marks a stream handler whose items are the finite response to a request, so that a stopping node waits for it as for
+ * a call. The symbol is global, because the NestJS entry points can import only what the package exports.
  */
 const finiteKey = Symbol.for('scalebus.finite');
 
@@ -108,7 +111,7 @@ const dayMs = 86_400_000;
 
 const optionNames: ReadonlySet<string> = new Set<keyof RegisterOptions>(['id', 'tags', 'keepAnswersMs', 'keyScope']);
 
-/** Without this check a handler with a misspelt name would never be called, and no error would say so. */
+/** Rejects a handler that matches no method. A misspelt one would otherwise never be called, without any error. */
 function checkHandlers(contract: ServiceContract, handlers: object): void {
   checkObject(`handlers of ${contract.name}`, 'give an object with a function for each method', handlers);
   // An instance of a class may have other methods too.

@@ -4,12 +4,13 @@ import { flagDefine, readCallMetadata, type Route, type RoutedHead } from '../ca
 import type { ServedMethod } from './registration.js';
 
 /**
- * The routes that the peer of one link has defined, with the last plain call on each. A plain call has flags 0, so its metadata is a route
- * number and the remaining time. Usually the time is the same as in the last call, and then the result of the last call is used again.
+ * The routes that the peer of one link has defined, with the parsed metadata of the last plain call on each. A plain
+ * call has no flags, so its metadata is only a route number and the remaining time. That time is usually the same as in
+ * the last call, and the parsed object is then reused.
  */
 export class RouteCache {
   readonly #routes = new Map<number, Route>();
-  /** By route number; at most as many as there are routes. */
+  /** Metadata of the last plain call, by route number. */
   readonly #plain: (FoundHead | undefined)[] = [];
   readonly #version: number;
 
@@ -40,7 +41,7 @@ export class RouteCache {
   #readAny(bytes: Uint8Array, start: number, end: number): FoundHead | undefined {
     const head = readCallMetadata(new ByteReader(bytes, start, end), this.#routes, this.#version);
     if (head === undefined) return undefined;
-    // The call may have changed a route.
+    // The call may have redefined a route, which invalidates the cached metadata.
     if (((bytes[start + 1] ?? 0) & flagDefine) !== 0) this.#plain.length = 0;
     const { route, remainingMs, depth, headers } = head;
     // With a spread each object would have a hidden class of its own, which makes every access slower.
@@ -51,11 +52,11 @@ export class RouteCache {
 /** The metadata of a call, with the method that was found for it. */
 export interface FoundHead extends RoutedHead, FoundRoute {}
 
-/** A route, and what it has led to. */
+/** A route with its cached method lookup. */
 export interface FoundRoute extends Pick<RoutedHead, 'route'> {
   /** The method that `RpcServer` found. */
   method: ServedMethod | undefined;
-  /** The revision of the registrations at that time. */
+  /** The server's revision at the time of the lookup. `method` is valid only while that is unchanged. */
   revision: number;
 }
 

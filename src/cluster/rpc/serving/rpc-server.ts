@@ -33,13 +33,14 @@ import { type AnswerPort, ServedCall, type ServingContext } from './served-call.
 import { StreamPort } from './stream-port.js';
 import { withOptionalNulls } from './optional-nulls.js';
 
-/** What the serving side of a node needs. */
 export interface RpcServerDeps {
   readonly links: Links;
-  /** For nodes. */
+  /** Codec for calls between nodes. */
   readonly codec: Codec;
   readonly values: LinkValues;
-  /** For RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default. */
+  /**
+   * Codecs for RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default.
+   */
   readonly foreignCodecs: readonly Codec[];
   readonly accounts?: LinkAccounts | undefined;
   readonly shared: ServingContext;
@@ -49,15 +50,27 @@ export interface RpcServerDeps {
   readonly findForwarder: (route: Route) => ServedMethod | undefined;
 }
 
-/** Limits of the serving side. */
 export interface RpcServerLimits {
-  /** Most calls that this node serves at the same time. More are refused as `overloaded`. */
+  /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
   readonly servedMax: number;
-  /** Longest chain of calls. */
+  /** Maximum depth of nested calls. */
   readonly depthMax: number;
 }
 
-/** Accepts calls from links and from this node, and finds their handlers. */
+/**
+ * The serving side of a node. For each incoming call it reads the metadata, checks permissions and limits, finds the
+ * method and the codec, and creates a `ServedCall`. Calls come from:
+ *
+ * - Members, guests and edges, with the compact metadata of `call-metadata.ts`. An edge may call only `scalebus.edge`.
+ * - Other RSocket clients, with composite metadata. Their calls may be forwarded to another node.
+ * - This node itself, through `beginLocal`.
+ *
+ * The server is first serving, then optionally draining (`beginDrain`: the program's services accept only local and
+ * one-way calls), and finally refusing (`refuse`: no new calls).
+ *
+ * Invariants: a call that is rejected here has not entered a handler, and its error says so, which makes a retry safe.
+ * A cached method lookup is valid only for the `#revision` at which it was made.
+ */
 export class RpcServer {
   readonly #deps: RpcServerDeps;
   readonly #limits: RpcServerLimits;
@@ -65,15 +78,16 @@ export class RpcServer {
   readonly #services = new Map<string, Map<string, Registration>>();
   /** The routes of each link, by link id. */
   readonly #routeCaches = new Map<number, RouteCache>();
+  /** The link of the last call. Its routes are cached in `#lastRoutes`, to save a map lookup. */
   #lastLink: Link | undefined;
   #lastRoutes: RouteCache = new RouteCache(0);
-  /** Grows with each change of `#services`. */
+  /** Incremented with each change of `#services`, and when a drain begins. This invalidates cached method lookups. */
   #revision = 0;
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
   readonly #longInputs: LongInputs;
   readonly #handlers: HandlerQueue;
-  /** One account leaves capacity for the calls of the cluster. */
+  /** Maximum open calls of one account: half of `servedMax`, which leaves capacity for the cluster's own calls. */
   readonly #accountCallsMax: number;
   #refusing = false;
   #isDraining = false;
@@ -109,7 +123,7 @@ export class RpcServer {
     return true;
   }
 
-  /** Removes a registration. Its running calls continue, and those that wait are refused in their turn. */
+  /** Removes a registration. Its running calls continue, and its queued calls are rejected when they are dequeued. */
   remove(registration: Registration): void {
     const ids = this.#services.get(registration.contract.name);
     if (ids?.get(registration.id) !== registration) return;
@@ -119,7 +133,10 @@ export class RpcServer {
     if (ids.size === 0) this.#services.delete(registration.contract.name);
   }
 
-  /** From now on the services of the program refuse other callers than this node, whose running handlers may need them. */
+  /**
+   * From now on the program's services reject remote callers. Local calls are still served, because running handlers
+   * may need them.
+   */
   beginDrain(): void {
     this.#isDraining = true;
     this.#revision += 1;
@@ -170,7 +187,10 @@ export class RpcServer {
     return this.#begin(incoming, method, request, codec);
   }
 
-  /** The right is checked first, so that an account does not learn which other services exist. */
+  /**
+   * Accepts the call of an RSocket client with an account. The permission is checked first, so that an account does not
+   * learn which other services exist.
+   */
   #acceptForAccount(
     { stream, payload, interaction }: IncomingStream,
     request: ForeignCall,
@@ -223,7 +243,7 @@ export class RpcServer {
       sink.start(hasInput ? payload : undefined);
       return sink;
     }
-    // A one-way call is lost if its link ends before it has begun.
+    // Decode a long input in slices. Not for a one-way call, which would be lost if its link ended before it began.
     if (codec instanceof LinkCodec && method.kind !== 'one-way' && isLongInput(payload, request.headers)) {
       const { shared, origin } = this.#deps;
       const port = new StreamPort(stream, codec, origin);
@@ -251,7 +271,7 @@ export class RpcServer {
     return port;
   }
 
-  /** Adds definitions for later values of the caller. The answer confirms them. */
+  /** Adds the peer's codec definitions for later values. The response confirms them. */
   #define(stream: Stream, payload: PayloadView): StreamSink {
     if (this.#deps.values.define(stream.link, payload)) stream.nextAndComplete(emptyBytes, emptyBytes);
     else stream.fail(streamErrorCodes.invalid, emptyBytes);
@@ -281,7 +301,8 @@ export class RpcServer {
     if (request === undefined) return undefined;
     const { route, headers } = request;
     const dataType = request.dataType ?? link.peer.dataType;
-    // `application/octet-stream` in the request itself asks for bytes; in SETUP it is only what libraries send when nobody has chosen.
+    // `application/octet-stream` in the request itself selects raw bytes. In SETUP it is only the default that
+    // libraries send.
     const codec = request.dataType === this.#rawCodec.name ? this.#rawCodec : this.#findForeignCodec(dataType);
     return { route, codec, dataType, remainingMs: 0, depth: 1, headers };
   }
@@ -298,7 +319,10 @@ export class RpcServer {
     return new ClusterError('invalid-value', `data must be ${names}, not ${dataType ?? 'of an unknown type'}`);
   }
 
-  /** Finds the method of a call. The result of the last equal call is used again, unless registrations have changed since. */
+  /**
+   * Finds the method of a call, or the reason to reject it. Reuses the lookup cached in `known` while the registrations
+   * are unchanged.
+   */
   #findCached(known: FoundRoute, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
     const { method } = known;
     const isSame = method?.kind === kind && known.revision === this.#revision;
@@ -311,7 +335,10 @@ export class RpcServer {
     return found;
   }
 
-  /** An RSocket client knows only this node, so it also gets the methods of the others, unless this node is its boundary. */
+  /**
+   * Finds the method for an RSocket client. Such a client knows only this node, so methods of other nodes are
+   * forwarded, if `forwardsClients` is true, or is unset and the account may call all services.
+   */
   #findForClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
@@ -327,11 +354,11 @@ export class RpcServer {
   }
 
   #findRefusal(route: Route, kind: MethodKind, head: CallHead, isLocal: boolean): ClusterError | undefined {
-    // The caller of a one-way method would not learn of a refusal.
+    // One-way calls are served during a drain, because their caller would not learn of a rejection.
     const isDrained = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isDrained) return new ClusterError('not-executed', 'this node is stopping');
     const excess = this.#deps.shared.active.size - this.#limits.servedMax;
-    // The calls that wait for CPU time must not lock out replication.
+    // Calls in the handler queue do not count against built-in services, so that they cannot block replication.
     if (excess >= 0 && (excess >= this.#handlers.size || !isSystemService(route.service))) {
       return new ClusterError('overloaded', `${this.#limits.servedMax} calls are served already`);
     }
@@ -345,7 +372,7 @@ export class RpcServer {
     const ids = this.#services.get(route.service);
     const registration = route.instanceId === '' ? firstOf(ids) : ids?.get(route.instanceId);
     if (registration === undefined) {
-      // The caller's list of instances is older than the last change here. It may try another node.
+      // The caller's list of instances is out of date. It may try another node.
       return new ClusterError('not-executed', `${route.service} is not served here`);
     }
     const method = registration.methods.get(route.method);
@@ -365,10 +392,10 @@ interface ForeignCall extends RoutedHead {
   readonly dataType: string | undefined;
 }
 
-/** Media types that say nothing about the data: libraries send them when the program has chosen none. */
+/** Media types that say nothing about the data: libraries send them by default. */
 const unspecifiedTypes: ReadonlySet<string> = new Set(['', '*/*', 'application/octet-stream', 'application/binary']);
 
-/** Other names of MessagePack. */
+/** Aliases of the MessagePack media type. */
 const otherNames: Readonly<Record<string, string>> = {
   'application/x-msgpack': 'application/msgpack',
   'application/vnd.msgpack': 'application/msgpack',
@@ -396,7 +423,10 @@ function isFromOutside({ headers }: CallHead): boolean {
   return headers !== undefined && (userHeader in headers || callerHeader in headers);
 }
 
-/** Only a member names another caller, and not for an edge. The header goes, so that a handler does not pass it on. */
+/**
+ * Converts the caller header to `caller`. It is trusted only from a member, and not in a call that came through an
+ * edge. The header is removed, so that a handler does not forward it.
+ */
 function withCaller(head: CallHead, isMember: boolean): CallHead {
   const { [callerHeader]: caller, ...headers } = head.headers ?? {};
   if (caller === undefined) return head;
@@ -408,7 +438,10 @@ function firstOf<T>(items: ReadonlyMap<string, T> | undefined): T | undefined {
   return undefined;
 }
 
-/** An account may call only services that check by themselves what it may do. All others trust members and guests that know the cluster key. */
+/**
+ * Rejects an account's call to any service but `scalebus.edge`, which checks permissions itself. All other services
+ * trust their callers to be members or guests that know the cluster key.
+ */
 function findAccountFault({ peer }: Link, service: string): ClusterError | undefined {
   if (peer.account === undefined || service === 'scalebus.edge') return undefined;
   return new ClusterError('unauthorized', `account ${peer.account} may not call ${service}`);

@@ -2,14 +2,14 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ClusterError } from '../../../base/errors.js';
 import { isThenable } from '../../../base/thenable.js';
 
-/** One fault that a schema found. */
+/** One validation issue that a schema found. */
 export interface SchemaFault {
-  /** Such as `readings.0.celsius`; empty for the value itself. */
+  /** Path of the invalid field, such as `readings.0.celsius`; empty for the value itself. */
   readonly path: string;
   readonly message: string;
 }
 
-/** Most faults in one error. */
+/** Maximum number of issues in one error. */
 const faultsMax = 32;
 
 /** Returns the value that the schema returns, or a promise of it for an asynchronous schema. Throws `invalid-value`. */
@@ -18,7 +18,7 @@ export function checkValue(schema: StandardSchemaV1, value: unknown, what: strin
   return isThenable(result) ? result.then((late) => takeResult(late, what)) : takeResult(result, what);
 }
 
-/** The same where nothing can wait: an asynchronous schema is refused. */
+/** Like `checkValue`, for callers that cannot wait: an asynchronous schema is rejected. */
 export function checkValueNow(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = schema['~standard'].validate(value);
   if (!isThenable(result)) return takeResult(result, what);
@@ -26,7 +26,7 @@ export function checkValueNow(schema: StandardSchemaV1, value: unknown, what: st
 }
 
 function takeResult(result: StandardSchemaV1.Result<unknown>, what: string): unknown {
-  // Libraries may also set it to null.
+  // Libraries may also set `issues` to null.
   if (!result.issues) return result.value;
   const faults = result.issues.slice(0, faultsMax).map(toFault);
   const listed = faults.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join('; ');

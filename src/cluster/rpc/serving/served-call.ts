@@ -26,28 +26,31 @@ import type { CallContext, ServerInterceptor } from '../service-types.js';
 import type { ServedMethod } from './registration.js';
 import type { TurnClock } from '../turn-clock.js';
 
-/** The caller of a served call: a stream of a link, or a call of this node. */
+/** The way back to the caller of a served call: an RSocket stream, or a local call. */
 export interface AnswerPort {
   /** Name of the calling node. */
   readonly caller: string;
-  /** Missing for a call of this node. */
+  /** The caller's link. `undefined` for a local call. */
   readonly link?: Link;
-  /** Items that may be sent now. */
+  /** Number of items that may be sent now. */
   readonly credit: number;
-  /** Optional: resolves with what `item` or `answer` sends faster than the value itself. Returns `undefined` if they are fast enough. */
+  /**
+   * Encodes a large value asynchronously, and resolves with a replacement to pass to `item` or `answer`. Returns
+   * `undefined` if the value can be sent as it is.
+   */
   encodeAhead?(value: unknown, clock: Clock): Promise<unknown> | undefined;
   /** Sends one of many items. Throws `invalid-value` when the codec refuses it. */
   item(value: unknown): void;
-  /** Sends the only answer. Throws `invalid-value` when the codec refuses it. */
+  /** Sends the single response. Throws `invalid-value` when the codec refuses it. */
   answer(value: unknown): void;
   complete(): void;
   /** `ran` is false when no handler was entered, or it has thrown `notExecuted`. */
   fail(error: ClusterError, ran: boolean): void;
-  /** Allows the caller more items of its own. */
+  /** Grants the caller of a channel credit for `count` more items. */
   request(count: number): void;
 }
 
-/** What all calls that this node serves share. */
+/** State shared by all calls that this node serves. */
 export interface ServingContext {
   readonly clock: Clock;
   /** Cached clock for hot paths. */
@@ -57,24 +60,39 @@ export interface ServingContext {
   readonly deadlines: TimerWheel;
   readonly active: LiveList<ServedCall>;
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
-  /** Set as soon as this node has a store for idempotency keys. */
+  /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
   answerStore?: AnswerStore;
-  /** Items that the caller of a channel may send in advance. */
+  /** Number of items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
   dropped(count: number): void;
-  /** Called after each call, for a node that waits for the last one. */
+  /** Called when a call has ended, so that a stopping node can wait for the last one. */
   ended(): void;
-  /** A handler of the program runs on after its call has ended (1), or has ended too (-1). */
+  /** Called with 1 when a handler of the program outlives its call, and with -1 when that handler ends. */
   countLate(change: 1 | -1): void;
-  /** A handler failed and the caller will not learn it. */
+  /** Reports the failure of a one-way call, of which the caller will not learn. */
   unheard(method: ServedMethod, error: unknown): void;
-  /** Any other handler threw, perhaps after its call had ended. */
+  /** Reports any other error that a handler threw, also after its call had ended. */
   threw(method: ServedMethod, error: unknown): void;
 }
 
 /**
- * One call on the serving side. It ends by its handler, by the caller, by its deadline, when the link is lost, or when this node stops. In all
- * cases but the first the handler's `signal` is aborted, unless it runs for an idempotency key.
+ * The serving side of one call of any kind, and the `CallContext` that its handler gets. `RpcServer` creates it with a
+ * port to the caller. `start` validates the input, runs the interceptors and the handler, and sends the response or
+ * pumps the items.
+ *
+ * Two lifecycles overlap:
+ * - The call is optionally queued (`wait`, `proceed`), then started, then ended (`#ended`): by its handler, the caller,
+ *   its deadline, the loss of the link or the node's stop.
+ * - The handler is entered (`#entered`), and later finished (`isHandled`). A *late* handler is one that still runs
+ *   after its call has ended. Its memory is accounted, and it delays the node's stop.
+ *
+ * Invariants:
+ * - Nothing is sent to the port after the end.
+ * - An error says "not executed" only if the handler was not entered, threw `notExecuted`, or forwarded a call that did
+ *   not run.
+ * - If anything but the handler ends the call, `signal` is aborted, unless the handler runs for an idempotency key.
+ * - The call joins the active list and the timer wheel only if it outlives `start`, so a synchronous handler needs no
+ *   promise and no timer.
  */
 export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<ServedCall> {
   readonly #shared: ServingContext;
@@ -89,26 +107,33 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   liveNext: ServedCall | undefined;
   livePrevious: ServedCall | undefined;
   isLive = false;
+  /** True once the handler has finished or its source was stopped, and also while the call is queued. */
   isHandled = false;
-  /** See `OpenStream`. */
+  /** Number of items sent or received so far. */
   itemCount = 0;
   handlerContext: AsyncContext | undefined;
   #abort: AbortController | undefined;
+  /** Why the handler was aborted. Stored because `signal` may be created later. */
   #abortReason: ClusterError | undefined;
-  /** See `KeyedCall.run`. */
+  /** For a call with an idempotency key: the deadline that replaces the caller's. See `KeyedCall.run`. */
   #ownLimit: Pick<CallContext, 'remainingMs'> | undefined;
+  /** The caller's items, for a channel. */
   #input: CreditedQueue<unknown> | undefined;
   #pump: Pump | undefined;
-  /** To an Observable whose last item is the answer. */
+  /** Subscription to the Observable that a request-response handler returned. Its last item is the response. */
   #source: Subscription | undefined;
-  /** The handler of a channel returned an Observable or a credit source, so it does not read the input while it is asked for items. */
+  /**
+   * True if the handler returned an Observable or a credit source. For a channel, it then reads its input independently
+   * of the pump.
+   */
   #isReadingApart = false;
-  /** The input, until the call ends. */
+  /** The input before validation. Released when the call ends. */
   #given: unknown;
-  /** Ends the counting of a handler for which no caller waits. */
+  /** Ends the memory accounting of a handler for which no caller waits. */
   #releaseLate: (() => void) | undefined;
-  /** `countLate` has counted the handler. */
+  /** True while `countLate` counts this handler, which delays the node's stop. */
   #holdsStop = false;
+  /** Accounts the memory of outgoing items to the caller's login, if there is one. */
   #items: HeldItems | undefined;
   #timing: Timing | undefined;
   #entered = false;
@@ -152,7 +177,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#head.depth;
   }
 
-  /** Made at the first use: most handlers never use it, and an AbortController takes longer than the call. */
+  /** Created on first use: most handlers never read it, and an AbortController costs more than the whole call. */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController();
     if (this.#abortReason !== undefined && !this.#abort.signal.aborted) this.#abort.abort(this.#abortReason);
@@ -167,7 +192,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#ended ? 0 : this.#port.credit;
   }
 
-  /** A stream or channel of which neither a deadline nor its method says that it ends. */
+  /** True for a stream or channel that has no deadline and whose method is not marked as finite. */
   get isOpenEnded(): boolean {
     return this.#method.isOpenEnded && this.deadlineAt === Number.POSITIVE_INFINITY;
   }
@@ -180,41 +205,46 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#pump?.closing;
   }
 
-  /** The handler was called. */
+  /** True once the handler has been called. */
   get isEntered(): boolean {
     return this.#entered;
   }
 
-  /** Says why the handler may not begin now. */
+  /** Returns the reason why the handler may not start now, if any. */
   findRefusal(input: unknown): ClusterError | undefined {
-    // A call from a link may have waited for CPU time, or for the decoding of its input. A one-way call would be lost.
+    // The registration may have stopped while a remote call was queued or decoded. A one-way call still runs, because
+    // it would be lost.
     if (this.#method.state?.isStopped === true && !this.isLocal && this.#method.kind !== 'one-way') {
       return new ClusterError('not-executed', `${this.service} is not served here`);
     }
     if (this.idempotencyKey !== undefined && this.#shared.answerStore === undefined) return refuseKey();
     const late = this.#shared.usage?.late;
     if (late?.isShort !== true) return undefined;
-    // A program would lose its one-way call without an error.
+    // Exempt the one-way calls of programs, which would be lost without an error.
     const isSpared = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
     return isSpared ? undefined : late.findRefusal(this.#toWork(input));
   }
 
   /** Runs the handler. `input` is the input of the call, or the first item of a channel. */
   start(input: unknown): void {
-    // A connection keeps the stores of the request that has opened it, and `enterWith` in a handler must not reach the next call.
+    // Run a remote call in an empty async context. A connection retains the context of the request that opened it, and
+    // `enterWith` in a handler must not affect the next call.
     if (this.#port.link === undefined) this.#start(input);
     else createEmptyContext().runInAsyncScope(ServedCall.#startCall, undefined, this, input);
   }
 
-  /** Keeps the input until `proceed`. Meanwhile the call counts as active, and can end like any other. */
+  /** Queues the call until `proceed`. Meanwhile it counts as active, and can end like any other. */
   wait(input: unknown): void {
     this.#given = input;
-    // No handler would run on after its end.
+    // If the call ends while it is queued, there is no late handler to count.
     this.isHandled = true;
     this.#outlive();
   }
 
-  /** Starts a call that has waited. In an overload each one is about to expire when its turn comes, and all answers would be too late. */
+  /**
+   * Starts a queued call, or rejects it if too little of its timeout is left. Under overload, every call would
+   * otherwise start just before it expires, and all responses would be too late.
+   */
   proceed(): void {
     if (this.#ended) return;
     if (this.remainingMs() < this.#head.remainingMs * remainingShareMin) {
@@ -227,7 +257,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.start(this.#given);
   }
 
-  /** Spares each call a closure. */
+  /** Static, so that `start` allocates no closure. */
   static readonly #startCall = (call: ServedCall, input: unknown): void => call.#start(input);
 
   #start(input: unknown): void {
@@ -246,7 +276,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
         return;
       case 'one-way':
         this.#outlive();
-        // A program that sends many such calls must not lose them for the count.
+        // No caller waits, so account the handler's memory now. Only for logins: a program must not lose its one-way
+        // calls to that limit.
         if (this.#findLogin() !== undefined) this.#countLate();
         void this.#awaitHandlerOfMessage(input);
         return;
@@ -260,7 +291,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
   }
 
-  /** The caller of a channel sent an item. Returns false when it had no credit for it. */
+  /** Handles an item from the caller of a channel. Returns false if the caller had no credit for it. */
   receive(value: unknown): boolean {
     if (this.#ended || this.#input === undefined) return true;
     this.itemCount += 1;
@@ -278,19 +309,22 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#input?.end();
   }
 
-  /** The caller wants more items. */
+  /** Resumes the pump, because the caller has granted credit. */
   credited(): void {
     const pump = this.#pump;
     if (!this.#ended && pump !== undefined) this.#read(() => pump.credited());
   }
 
-  /** The code of a source runs in the context in which it is asked for items. */
+  /**
+   * Runs work on the handler's source in the right async context. A source's code runs in the context of whoever reads
+   * it.
+   */
   #read<T>(ask: () => T): T {
     const context = this.handlerContext ?? (this.#port.link === undefined ? undefined : createEmptyContext());
     return context === undefined ? ask() : context.runInAsyncScope(ask);
   }
 
-  /** The caller cancelled, or the link is lost. Nothing is answered. */
+  /** Ends the call without a response, because the caller cancelled or the link is lost. */
   cancel(reason: ClusterError): void {
     if (this.#ended) return;
     this.#end(reason);
@@ -307,7 +341,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     const { deadlines, turn } = this.#shared;
     const staleMs = turn.staleMs(this.deadlineAt - this.#head.remainingMs);
     if (staleMs > 0) {
-      // Other work ran between the reading of the clock and this call. That time does not count.
+      // The cached clock reading was already stale when this call began, so extend the deadline by that time.
       this.deadlineAt = after(this.deadlineAt, staleMs);
       deadlines.set(this, this.deadlineAt);
       return;
@@ -337,7 +371,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
     const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
     this.#port.fail(reason, this.#entered && hasRun);
-    // A source that is still being read learns from the signal that it can stop.
+    // Abort the signal if a source is still being read, so that it can stop.
     this.#end(this.#pump === undefined ? undefined : reason);
   }
 
@@ -347,7 +381,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   check(value: unknown, mayWait: boolean): unknown {
     const { output } = this.#method;
-    // An item can wait for credit, and its source keeps it until the next one.
+    // Account the item's memory: it may wait for credit, and its source retains it until the next item.
     this.#items?.add(value);
     this.#items?.finish();
     if (!mayWait) return output === undefined ? value : checkValueNow(output, value, 'output');
@@ -362,7 +396,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#port.encodeAhead?.(value, this.#shared.clock) ?? value;
   }
 
-  /** Answers at once if the handler does: without a promise or a timer. */
+  /** Serves a request-response call. If the handler is synchronous, responds without a promise or a timer. */
   #answer(input: unknown): void {
     const { input: inputSchema, output: outputSchema } = this.#method;
     try {
@@ -385,7 +419,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       const result = isEntered ? pending : this.#enter(await pending);
       const value = isObservable(result) ? await this.#readLast(result) : await result;
       const checked = this.check(value, true);
-      // A needless wait would make two more promises.
+      // An unnecessary `await` would create two more promises.
       this.#answerWith(isThenable(checked) ? await checked : checked);
     } catch (error) {
       this.fail(error);
@@ -422,7 +456,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#end(undefined);
   }
 
-  /** The call continues after this turn: it counts as active, and its deadline is set. */
+  /** Registers a call that continues asynchronously: adds it to the active list and sets its deadline timer. */
   #outlive(): void {
     if (this.#ended) return;
     this.#shared.active.add(this);
@@ -441,7 +475,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   async #answerMany(input: unknown): Promise<void> {
     try {
       const source = this.#enter(await this.#checkInput(input));
-      // A Subject would lose what it emits during a needless wait.
+      // Await only a promise, because a Subject would lose what it emits meanwhile.
       this.#startPump(isThenable(source) ? await source : source);
     } catch (error) {
       this.fail(error);
@@ -459,7 +493,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // The item that came with the request takes a place in the queue.
     this.#port.request(first === undefined ? inputWindow : inputWindow - 1);
     try {
-      // No item may reach a caller of this node inside its own call.
+      // Yield first, so that no item reaches a local caller inside its own call.
       if (this.#port.link === undefined) await Promise.resolve();
       const source = this.#enter(queue);
       this.#startPump(isThenable(source) ? await source : source);
@@ -470,7 +504,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   #startPump(source: unknown): void {
     if (this.#ended) {
-      // The handler took longer than the caller waited.
+      // The call ended before the handler returned its source.
       releaseSource(source);
       this.#onHandled();
       return;
@@ -478,11 +512,15 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#isReadingApart = isPushing(source);
     this.#items = this.#holdItems();
     this.#pump = this.#read(() => startPump(source, this));
-    // It may have ended the call at once.
+    // The pump may have ended the call synchronously.
     if (this.#hasEnded()) this.#stopSources();
   }
 
-  /** A caller in this node counts its items itself. Those of a built-in service for an edge are bytes, or shared events. */
+  /**
+   * Starts the memory accounting of outgoing items for the caller's login. Not needed for a local caller, which
+   * accounts its items itself, nor for a built-in service that sends to an edge, whose items are bytes or shared
+   * events.
+   */
   #holdItems(): HeldItems | undefined {
     const { link } = this.#port;
     if (link === undefined || (link.peer.account !== undefined && isSystemService(this.service))) return undefined;
@@ -490,7 +528,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return owner === undefined ? undefined : this.#shared.usage?.holdItems({ owner, quotas: noQuotas });
   }
 
-  /** The node of a way in names the user, and a hub puts the edge at the end of `via`. */
+  /**
+   * The login behind the call: the link's account, the user named by the node that accepted the request, or the edge
+   * that a hub has appended to `via`.
+   */
   #findLogin(): string | undefined {
     const { headers } = this.#head;
     return this.#port.link?.peer.account ?? headers?.['scalebus-user'] ?? headers?.['via']?.split(' ').at(-1);
@@ -546,10 +587,13 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return scope.run(this, interceptors.length === 0 ? handler : intercepted(handler, interceptors), input);
   }
 
-  /** Inside the interceptors, so that they check a repetition too. */
+  /**
+   * Wraps the handler with the response store for an idempotency key. It runs inside the interceptors, so that they
+   * check a repeated call too.
+   */
   #keepAnswer(): ServedMethod['handler'] {
     const [{ answerStore, scope }, method, sent] = [this.#shared, this.#method, this.#given];
-    // The handler begins after a wait, and must still find its call.
+    // The handler starts asynchronously, and must still find its current call.
     scope.watch();
     return (input, context) => {
       const run: KeyedCall['run'] = (limit) => {
@@ -576,8 +620,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#given = undefined;
     this.#shared.deadlines.cancel(this);
     this.#shared.active.delete(this);
-    // Reading fails, so that a handler never takes a part of the input for all of it. A handler that reads apart from its source has nothing
-    // that would catch the error; it gets the end.
+    // Fail the input, so that a handler never mistakes partial input for complete input. A handler that reads
+    // independently of its source has nothing that would catch the error, so it gets a normal end.
     if (reason === undefined || this.#isReadingApart) this.#input?.end();
     else this.#input?.fail(reason);
     if (this.#pump !== undefined || this.#source !== undefined) this.#stopSources();
@@ -606,7 +650,7 @@ function isPending(value: unknown): boolean {
   return value instanceof Promise || isThenable(value) || isObservable(value);
 }
 
-/** The part of its timeout that a waiting call needs for its handler and its answer. */
+/** Minimum fraction of its timeout that a queued call must have left to be started. */
 const remainingShareMin = 0.1;
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({});

@@ -23,12 +23,12 @@ class Encoded {
   }
 }
 
-/** Connects a served call with its stream. */
+/** Connects a `ServedCall` to its RSocket stream: encodes what the handler sends, and decodes what the caller sends. */
 export class StreamPort implements AnswerPort, StreamSink {
   readonly #stream: Stream;
   readonly #codec: Codec;
   readonly #origin: ErrorOrigin;
-  /** Only for an account. */
+  /** Quota accounting of the call. Set only if the caller is an account. */
   readonly #counted: AccountCall | undefined;
   call: ServedCall | undefined;
 
@@ -57,7 +57,10 @@ export class StreamPort implements AnswerPort, StreamSink {
     return decodeData(this.#codec, payload);
   }
 
-  /** Only the codecs of RSocket clients can pause. That of nodes and edges knows the bytes of a heavy value that has come from outside. */
+  /**
+   * Only the codecs of RSocket clients encode in slices. The codec for nodes and edges already has the bytes of a large
+   * value that came from outside.
+   */
   encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
     if (this.#counted === undefined || this.#codec.encodeInSlices === undefined) return undefined;
     return encodeLater(clock, this.#codec, value)?.then((data) => new Encoded(data));
@@ -74,7 +77,10 @@ export class StreamPort implements AnswerPort, StreamSink {
     this.#counted?.end();
   }
 
-  /** Sends a value at once if it needs no memory of its own. Otherwise returns its bytes, which the caller sends. */
+  /**
+   * Encodes a value. If the link can copy it from a borrowed buffer, sends it immediately and returns `undefined`.
+   * Otherwise returns the bytes for the caller to send.
+   */
   #lendOrEncode(what: string, value: unknown): Uint8Array | undefined {
     const stream = this.#stream;
     const codec = this.#codec;
