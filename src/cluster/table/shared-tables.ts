@@ -16,7 +16,6 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { SharedTable, TableChange, Tables } from './api.js';
 import { tableMetrics } from './table-metrics.js';
 
-/** Dependencies of `SharedTables`. */
 export interface SharedTablesDeps {
   readonly links: Links;
   readonly membership: Membership;
@@ -25,26 +24,37 @@ export interface SharedTablesDeps {
   readonly metrics: Metrics;
 }
 
-/** Options of the shared tables. */
 export interface SharedTablesOptions {
   /** Limits of every table; the same on every node. @defaultValue `tableLimits` */
   readonly limits?: TableLimits;
 }
 
 /**
- * Runs the table state machine over links. Each link has two channels; the node whose rows travel on a channel opens
- * it. Rows written in one turn of the event loop travel together at its end, as far as credit allows.
+ * Driver of the shared tables: it connects `TableMachine` to the node's links, membership and clock. Each node writes
+ * its own part of a table, and replicates it to all other nodes.
+ *
+ * A link to a peer carries two channels, one opened by each side. A node sends its rows on the channel that it opened,
+ * and receives the peer's responses (acknowledgements and pull requests) on the same channel. A channel that fails is
+ * reopened for as long as the link is up.
+ *
+ * Nothing is sent synchronously. Rows written in one turn of the event loop are sent together at its end, as far as the
+ * channel's credit allows.
  */
 export class SharedTables implements Tables, Startable {
   readonly partName: string = 'tables';
   readonly #deps: SharedTablesDeps;
   readonly #machine: TableMachine;
   readonly #opened = new Map<string, OpenTable>();
+  /** Channels of each peer link that is up, by link id. */
   readonly #channels = new Map<number, Channels>();
+  /** Pending `whenHeld` callbacks, which wait until all peers have acknowledged a revision. */
   readonly #waiters = new Set<Waiter>();
   readonly #effects: TableEffects;
+  /** Removes the link and membership listeners. Not empty exactly while the driver is started. */
   #unlisten: Unlisten[] = [];
+  /** True while sending is scheduled for the end of this turn. */
   #pumping = false;
+  /** True while a check of `#waiters` is scheduled for the end of this turn. */
   #checking = false;
 
   constructor(deps: SharedTablesDeps, options: SharedTablesOptions = {}) {
@@ -185,7 +195,10 @@ export class SharedTables implements Tables, Startable {
     channels.rows = typeof stream === 'string' ? undefined : stream;
   }
 
-  /** A peer that is starting refuses the channel, so try again. A peer that stops closes its link soon. */
+  /**
+   * Reopens the rows channel after a delay, because a peer that is still starting refuses it. If the peer is stopping,
+   * its link soon closes, which ends the retries.
+   */
   #reopenLater(channels: Channels): void {
     const { clock } = this.#deps;
     if (!channels.link.up) return;
@@ -245,6 +258,7 @@ export class SharedTables implements Tables, Startable {
     link?.close('protocol');
   }
 
+  /** Totals of the state machine's counters that have already been added to the metrics. */
   readonly #counted: Record<string, number> = {};
 
   #count(): void {
@@ -257,10 +271,10 @@ export class SharedTables implements Tables, Startable {
   }
 }
 
-/** Messages that may be on their way in each direction: 256 KiB with chunks of 16 KiB. */
+/** Max messages in flight in each direction: 256 KiB with chunks of 16 KiB. */
 const creditWindow = 16;
 
-/** How long to wait before asking a peer again that refused the channel. */
+/** Delay before reopening a channel that the peer refused. */
 const reopenMs = 500;
 
 const noRows: ReadonlyMap<string, Uint8Array> = new Map();
@@ -272,9 +286,9 @@ interface OpenTable {
 
 interface Channels {
   readonly link: Link;
-  /** Opened by this node: its rows out, answers in. */
+  /** Channel opened by this node: sends its rows and receives the peer's responses. */
   rows: Stream | undefined;
-  /** Opened by the peer: its rows in, answers out. */
+  /** Channel opened by the peer: receives its rows and sends this node's responses. */
   answers: Stream | undefined;
 }
 
@@ -284,7 +298,7 @@ interface Waiter {
   readonly done: () => void;
 }
 
-/** Gives new credit when half of it is used. */
+/** Counts the messages received on a stream, and grants new credit when half of the window is used. */
 class Refill {
   #taken = 0;
 

@@ -1,8 +1,9 @@
 /**
- * Answers of calls that may be repeated, so that a change counts once. They are a record of their own beside the record that was changed: both
- * are written, copied and moved together. An answer stays until its caller has it, or until a minute after the deadline of its call.
+ * Stored responses of repeatable calls, so that a resent call changes its record only once. The responses are a
+ * separate record next to the changed one, and both are written, replicated and moved together. A response is retained
+ * until its caller has received it, or until a minute after the deadline of its call.
  *
- *     answers     for each, the oldest first: text caller, varint number, varint wall time of its end, block answer
+ *     responses   for each, the oldest first: text caller, varint number, varint expiry as wall time, block response
  */
 import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader } from '../../base/bytes.js';
@@ -13,11 +14,11 @@ import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange, RecordSide } from './api.js';
 import type { CallId } from './arrived-call.js';
 
-/** Keys that begin with this character belong to placement itself. */
+/** Keys that begin with this character are reserved for placement itself. */
 export const ownKeyMark = '\u0000';
 const answersMark = `${ownKeyMark}answers `;
 
-/** The key of the answers for a record. */
+/** The key under which the responses for a record are stored. */
 export function answersKey(key: string): string {
   return answersMark + key;
 }
@@ -29,7 +30,7 @@ interface KeptAnswer {
   readonly answer: Uint8Array;
 }
 
-/** Answers that were stored for a record, with those of this turn. */
+/** A pending change of a record's responses: the stored ones, plus those added in this turn. */
 export class AnswersChange implements RecordChange {
   readonly #answers: KeptAnswer[];
   readonly #wallMs: number;
@@ -57,18 +58,18 @@ export class AnswersChange implements RecordChange {
   }
 }
 
-/** Joins the answers of both sides of a partition. */
+/** Merges the stored responses of both sides of a partition. */
 export function mergeAnswers(sides: readonly RecordSide[]): Uint8Array {
   const all = sides.toReversed().flatMap(({ value }) => readAnswers(value));
   const distinct = new Map(all.map((kept) => [`${kept.caller} ${kept.number}`, kept]));
   return writeAnswers([...distinct.values()].slice(-answersMax));
 }
 
-/** Deletes answers when nobody can repeat their calls any more. */
+/** Deletes stored responses once their calls can no longer be repeated. */
 export class AnswerSweep {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
-  /** By the key of the answers, the earliest first. */
+  /** When to check each record of responses next, by its key. The earliest comes first. */
   readonly #due = new Map<string, { readonly slot: number; readonly at: MonotonicMs }>();
 
   constructor(machine: RoleMachine, clock: Clock) {
@@ -76,12 +77,12 @@ export class AnswerSweep {
     this.#clock = clock;
   }
 
-  /** Answers were written under this key. */
+  /** Schedules a check of the responses stored under this key. */
   written(slot: number, key: string): void {
     if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), keptMs) });
   }
 
-  /** This node owns a slot from now on. */
+  /** Schedules a check of all stored responses of a slot that this node has begun to own. */
   loaded(slot: number): void {
     const keys = this.#machine.context.slots[slot]?.contents.records.keys() ?? [];
     for (const key of keys) if (key.startsWith(answersMark)) this.written(slot, key);
@@ -112,7 +113,7 @@ function readAnswers(value: Uint8Array | undefined): KeptAnswer[] {
   return answers;
 }
 
-/** Writes the newest answers that fit into a record. */
+/** Encodes the newest responses that fit into one record. */
 function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
   let bytes = 0;
   const lastDropped = answers.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
@@ -128,10 +129,10 @@ function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
 
 const pool = new BytePool();
 
-/** Answers that are kept for each record. */
+/** Max responses stored for each record. */
 const answersMax = 4096;
-/** Allows for clocks that differ. */
+/** How long a response is retained after the deadline of its call, to allow for clock skew. */
 const keptMs = 60_000;
-/** The name of a node and its epoch. */
+/** Max size of a caller id: the name of a node and its epoch. */
 const callerBytesMax = 128;
 const headBytesMax = callerBytesMax + 32;

@@ -2,94 +2,115 @@ import type { CancelToken } from '../../base/cancel.js';
 import type { ClusterError } from '../../base/errors.js';
 
 /**
- * Placement: for each key one node that owns it, and one or two that keep a replica. It hands keys over when nodes come and go, so that a module
- * finds its records on whichever node owns them now.
+ * Placement assigns each key one owner node, and one or two followers that hold a replica. It hands keys over when
+ * nodes join and leave, so that a module finds its records on whichever node owns them now.
  *
- * A *role* is one kind of keys, such as the objects of one type. The keys of a role fall into *slots*, and slots are what moves. Only nodes that
- * joined the role own slots; every node can call.
+ * A *role* is one kind of keys, such as the objects of one type. The keys of a role are hashed into *slots*, and a slot
+ * moves as a whole. Only nodes that have joined the role own slots; every node can call.
  */
 export interface Placement {
   /**
-   * Lets this node own slots of a role, and keep replicas. Slots arrive later, see `PlacementRole.loaded`. Throws `in-use` if this node has joined
-   * the role already, and `invalid-options`.
+   * Lets this node own and replicate slots of a role. Slots arrive later, see `PlacementRole.loaded`. Throws `in-use`
+   * if this node has already joined the role, and `invalid-options`.
    */
   join(role: PlacementRole): PlacedRole;
   /**
-   * Sends a call to the owner of a key and resolves with its answer. While the key has no owner, the call waits until its deadline.
+   * Sends a call to the owner of a key and resolves with its response. While the key has no owner, the call waits until
+   * its deadline.
    *
-   * By default the handler runs at most once. Rejects with `unavailable` if it surely did not run, because the key had no owner in time;
-   * `overloaded` if too many calls wait; `link-lost` or `deadline-exceeded` if it may have run; `not-found` if no node has had the role for a second.
-   * An error of the handler arrives with its own code.
+   * By default the handler runs at most once. Rejects with `unavailable` if it certainly did not run, because the key
+   * had no owner in time; `overloaded` if too many calls are waiting; `link-lost` or `deadline-exceeded` if it may have
+   * run; `not-found` if no node has had the role for a second. An error of the handler arrives with its own code.
    */
   call(request: KeyCall): Promise<Uint8Array>;
-  /** Who owns a key, as this node knows it, and why. */
+  /** Returns the owner of a key as this node knows it, and the reasons. */
   explain(role: string, key: string): KeyPlacement;
-  /** Only the `owner` of `explain`. It is cheap enough for each event. The placement of a node has it. */
+  /**
+   * Returns only the `owner` of `explain`, and is cheap enough to call for each event. A node's placement always
+   * implements it.
+   */
   findOwner?(role: string, key: string): string | undefined;
   /** The roles of this node, with the number of slots in each state. */
   info(): readonly RoleInfo[];
 }
 
-/** What a module registers: how it handles calls, and what its records need. */
+/** A module's definition of a role: how it handles calls, and how its records are replicated and stored. */
 export interface PlacementRole {
   /** The name of the role, the same on every node; 1 to 128 bytes of UTF-8. */
   readonly name: string;
-  /** The newest format of records that this node reads; an integer from 1. See `PlacedRole.format`. @defaultValue 1 */
+  /** The newest record format that this node can read; an integer from 1. See `PlacedRole.format`. @defaultValue 1 */
   readonly format?: number;
-  /** The number of slots: a power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
+  /**
+   * The number of slots: a power of two up to 16,384. It must be the same on every node, and never change. @defaultValue
+   * 4096
+   */
   readonly slots?: number;
   /**
-   * Nodes that hold each record, the owner included. With 3, a change waits for all replicas that answer, and for two at least. Each owner
-   * follows its own value, so nodes may differ. @defaultValue the option `copies` of the node, else 2
+   * Number of replicas of each record, including the owner's. With 3, a change waits for all replicas that respond, and
+   * for at least two. Each owner applies its own value, so nodes may differ.
+   * @defaultValue the option `copies` of the node, else 2
    */
   readonly copies?: 1 | 2 | 3;
   /**
-   * `true`: only a node that another one confirmed as the owner within the last half second answers, so that nobody sees old state. `false`: the
-   * owner answers at once, and after a pause perhaps with old state; for values that are soon replaced. @defaultValue true
+   * `true`: an owner responds only if another node has confirmed its ownership within the last half second, so that no
+   * caller sees stale state. `false`: the owner responds immediately, after a pause possibly with stale state; this
+   * suits values that are soon replaced.
+   * @defaultValue true
    */
   readonly lease?: boolean;
-  /** Keeps the records in the data folder, on nodes that have one. @defaultValue true */
+  /** Stores the records in the data directory, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
-  /** The methods that `handle` knows. If it refuses another one with `missingMethodError`, that call waits for a second, and then while any node of the role lists the method. */
+  /**
+   * The methods that `handle` supports. If it rejects another method with `missingMethodError`, that call waits for a
+   * second, and after that for as long as any node of the role lists the method.
+   */
   readonly methods?: readonly string[];
   /** `false`: listeners for devices do not wait until every slot of the role has an owner. @defaultValue true */
   readonly delaysStartup?: boolean;
-  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true, but false for stored replicas on a node with the option `copies` */
+  /**
+   * `false`: an owner confirms nothing while the role has no other node, so its changes wait.
+   * @defaultValue true, but false for stored replicas on a node with the option `copies`
+   */
   readonly confirmAlone?: boolean;
   /**
-   * A key never has two owners, also in a partition. It needs a registry, and two nodes of the role. Keys stop where the registry has no
-   * majority. Not with `copies: 1` or `lease: false`. A role keeps its mode until all of its nodes ask for the other one, see `PlacedRole.isStrict`.
-   * Only records from before that change are merged. @defaultValue false
+   * Guarantees that a key never has two owners, even in a partition. This needs a registry and two nodes in the role,
+   * and keys are unavailable where the registry has no majority. It cannot be combined with `copies: 1` or
+   * `lease: false`. A role keeps its mode until all of its nodes request the other one, see `PlacedRole.isStrict`. Only
+   * records from before that change are merged.
+   * @defaultValue false
    */
   readonly strict?: boolean;
   /**
-   * Runs a call on the node that owns its key. Calls of one key may run at the same time: the module puts them in order. What it returns is stored
-   * and confirmed before the caller gets the answer.
+   * Runs a call on the node that owns its key. Calls to one key may run concurrently; ordering them is up to the
+   * module. The returned changes are stored and confirmed before the caller gets the response.
    */
   handle(call: OwnedCall): CallResult | Promise<CallResult>;
   /**
-   * Both sides of a partition changed a record: decides what stays. `undefined` deletes the record. It MUST depend on the sides alone. It
-   * calls `dropped` if it gives up changes, so that the operator learns of it.
+   * Resolves a conflict after both sides of a partition changed a record. Returning `undefined` deletes the record. The
+   * result MUST depend only on `sides`. Call `dropped` when changes are discarded, so that the operator is notified.
    * @defaultValue the first side
    */
   merge?(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined;
-  /** Says that `merge` keeps the changes of all sides. It only informs the operator. @defaultValue false */
+  /** Declares that `merge` preserves the changes of all sides. This only informs the operator. @defaultValue false */
   readonly isLossless?: boolean;
-  /** True if a key of `writeSlot` has the same value in every slot, and never another one. A node then keeps the value once. */
+  /**
+   * Returns true if a key of `writeSlot` has the same, constant value in every slot. A node then stores the value only
+   * once.
+   */
   isShared?(key: string): boolean;
-  /** This node owns the slot from now on, and has all of its records. */
+  /** Called when this node becomes the owner of a slot, and has all of its records. */
   loaded?(slot: number): void;
   /**
-   * The module writes what it has only in memory. It MUST NOT throw. Either the slot is about to be handed over, and no call runs, or it goes
-   * to the other owner after a partition.
+   * Called so that the module writes the state that it has only in memory. It MUST NOT throw. Either the slot is about
+   * to be handed over and no call is running, or the slot goes to the other owner after a partition.
    */
   flush?(slot: number): void;
   /**
-   * This node does not own the slot any more: what the module has in memory of it is void. `handed-over`: running calls have ended.
-   * `lost`: another node took over; writes of calls that still run are refused.
+   * Called when this node no longer owns a slot, so that the module's in-memory state of it is invalid. `handed-over`:
+   * running calls have ended. `lost`: another node took over; writes of calls that are still running are rejected.
    */
   released?(slot: number, reason: 'handed-over' | 'lost'): void;
-  /** @internal This node leaves the role with records, and no other node is left to take them. */
+  /** @internal Called when this node leaves the role with records, and no other node is left to take them. */
   abandoned?(records: number): void;
 }
 
@@ -97,7 +118,10 @@ export interface PlacementRole {
 export interface PlacedRole {
   readonly name: string;
   readonly slots: number;
-  /** The format in which records are written now: the newest that every node of the role reads. It grows when the last old node has gone. */
+  /**
+   * The format in which records are written now: the newest that every node of the role can read. It increases when the
+   * last old node has gone.
+   */
   readonly format: number;
   /** True if the role is strict now. When that changes, each slot is released and loaded again. */
   readonly isStrict: boolean;
@@ -106,79 +130,103 @@ export interface PlacedRole {
   /** Slots that this node owns now. */
   owned(): Iterable<number>;
   owns(key: string): boolean;
-  /** True if this node owns the slot and may act for it now; false during a handover. It reads the clock, so it is right also directly after a pause of the process. */
+  /**
+   * True if this node owns the slot and may act for it now; false during a handover. It reads the clock, so it is
+   * accurate even directly after a pause of the process.
+   */
   isServing(slot: number): boolean;
-  /** True while calls that have waited for a slot run over several turns. A placement that runs them at once does not have it. */
+  /**
+   * True while the calls that have waited for a slot are being run over several event-loop turns. Absent if the
+   * implementation runs them all in one turn.
+   */
   isBehind?(slot: number): boolean;
   /**
-   * Asked before a call begins that has waited inside the module, with the number of calls in that queue. True if the slot leaves this node and
-   * none of them may begin. Then `released` comes, where they must fail with `ran: false`, or the slot stays. `resume` is called after both.
+   * The module calls this before it starts a call from a queue of its own; `calls` is the length of that queue. Returns
+   * true if the slot is being handed over and none of them may start. Then either `released` is called, in which they
+   * must fail with `ran: false`, or the slot stays on this node. `resume` is called in both cases.
    */
   holdBack?(slot: number, calls: number, resume: () => void): boolean;
   /**
-   * The fencing token of an owned slot, to send along with each action outside. In a strict role each later owner has a higher one. In other
-   * roles that holds only without a partition. Throws `unavailable` like `read`.
+   * The fencing token of an owned slot, to send along with each external action. In a strict role each later owner has
+   * a higher token. In other roles that is true only without a partition. Throws `unavailable` like `read`.
    */
   tokenOf(slot: number): number;
-  /** True if an owned slot began without the records of its last owner, because that node and its replica were both gone. */
+  /**
+   * True if an owned slot began without the records of its last owner, because that node and its follower were both
+   * gone.
+   */
   isPartial(slot: number): boolean;
-  /** After a restart of all nodes: those that the data folder names, and that have not come back since; none if as many others came under new names. They may have later records of any slot. */
+  /**
+   * After a restart of all nodes: the nodes recorded in the data directory that have not returned yet. They may have
+   * newer records of any slot. Empty if as many other nodes have joined under new names.
+   */
   readonly missingNodes: readonly string[];
   /**
-   * The record of a key that this node owns; its bytes MUST NOT be changed. It may be unconfirmed: an answer of `handle` waits by itself until what
-   * it shows is confirmed. Throws `unavailable` if this node does not own the key.
+   * The record of a key that this node owns; its bytes MUST NOT be changed. It may be unconfirmed, but a response of
+   * `handle` automatically waits until everything it could reveal is confirmed. Throws `unavailable` if this node does
+   * not own the key.
    */
   read(key: string): Uint8Array | undefined;
   /**
-   * Changes the record of a key that this node owns; `undefined` deletes it. It can be read at once. Resolves when it is confirmed: then it
-   * survives the failure of any one node. Wait for it before an action outside the cluster.
+   * Changes the record of a key that this node owns; `undefined` deletes it. The change can be read immediately.
+   * Resolves when it is confirmed, which means that it survives the failure of any one node. Await it before an action
+   * outside the cluster.
    *
-   * Rejects with `unavailable` if this node does not own the key; `link-lost` if the slot was lost before the confirmation, so that the change may
-   * or may not stay; `too-large` above 15 MiB; `overloaded` if too many changes wait.
+   * Rejects with `unavailable` if this node does not own the key; `link-lost` if the slot was lost before the
+   * confirmation, so that the change may or may not persist; `too-large` above 15 MiB; `overloaded` if too many changes
+   * are waiting.
    */
   write(key: string, value: Uint8Array | undefined): Promise<WriteReceipt>;
   /**
-   * Like `write`, for several records of one slot: all changes stay, or none. The keys need not fall into the slot; `records` reads them. Without
-   * changes it resolves when all earlier ones are confirmed. At most 15 MiB together.
+   * Like `write`, but changes several records of one slot atomically. The keys need not hash to the slot; read them
+   * with `records`. With no changes, it resolves when all earlier ones are confirmed. The limit is 15 MiB in total.
    */
   writeSlot(slot: number, changes: readonly (RecordChange & { readonly key: string })[]): Promise<WriteReceipt>;
   /**
-   * Like `write`, for values that are soon replaced. Only the newest value goes to the replica, within 200 ms. Nothing waits for it, and it is lost
-   * if this node fails before. Throws `unavailable` and `too-large`.
+   * Like `write`, for values that are soon replaced. Only the newest value is replicated, within 200 ms. Nothing waits
+   * for that, and the value is lost if this node fails first. Throws `unavailable` and `too-large`.
    */
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
   /**
-   * Optional. Checks the free space, and returns the error `disk-full` while the state store of a replica of an owned slot is full. A module asks before it lets a record grow,
-   * because only the module can take its change back. Placement stores what it gets up to twice the limit; then growth waits.
+   * Optional. Returns a `disk-full` error while the state store of any replica of an owned slot is full. A module
+   * checks this before it lets a record grow, because placement cannot roll a change back. Placement stores what it is
+   * given up to twice the limit; beyond that, changes that need more space wait.
    */
   findRoomFault?(slot: number): ClusterError | undefined;
   /**
-   * The records of a slot that this node owns. Changes during the walk may be seen. Throws `unavailable` like `read`. With `test`, only those that
-   * pass it. The others cost no object, so that suits a search through many.
+   * Iterates over the records of a slot that this node owns. Changes during the iteration may be visible. Throws
+   * `unavailable` like `read`. With `test`, it yields only the records that pass; the others cause no allocation, which
+   * suits a search through many.
    */
   records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]>;
   /**
-   * Hands all slots over to other nodes, and resolves when they have them. Without another node of the role it resolves at once. Idempotent.
-   * Running calls get 10 s, or `drainMs` if that is longer.
+   * Hands all slots over to other nodes, and resolves when they have them, or immediately if the role has no other
+   * node. Idempotent. Running calls get 10 s, or `drainMs` if that is longer.
    */
   leave(drainMs?: number): Promise<void>;
-  /** Leaves at once, and deletes this node's records from memory and from its data folder. For a role that ends on every node. */
+  /**
+   * Leaves the role immediately, and deletes this node's records from memory and from its data directory. Use it for a
+   * role that ends on every node.
+   */
   erase(): Promise<void>;
 }
 
-/** It runs as the walk goes on, and MUST NOT keep or change `value`. */
+/** A filter for `PlacedRole.records`. It runs lazily during the iteration, and MUST NOT retain or change `value`. */
 export type RecordTest = (key: string, value: ValuePlace) => boolean;
 
-/** Where the value of a record lies among other bytes. */
+/** The location of a record's value within a larger buffer. */
 export interface ValuePlace {
   readonly block: Uint8Array;
   readonly start: number;
   readonly length: number;
 }
 
-/** What a confirmed change is worth. */
+/** Describes how widely a confirmed change is replicated. */
 export interface WriteReceipt {
-  /** Nodes that have the change, this one included. 1: no other node of the role could be reached, or `copies` is 1. */
+  /**
+   * Number of nodes that have the change, including this one. It is 1 if no other node of the role could be reached, or
+   * if `copies` is 1.
+   */
   readonly copies: number;
 }
 
@@ -186,16 +234,21 @@ export interface WriteReceipt {
 export interface KeyCall {
   readonly role: string;
   readonly key: string;
-  /** What the handler gets; it MUST NOT be changed afterwards. */
+  /** The input of the handler; it MUST NOT be changed afterwards. */
   readonly body: Uint8Array;
   /** Milliseconds until the call fails. @defaultValue 10000 */
   readonly timeoutMs?: number;
   /**
-   * Sends the call again if its answer was lost. The handler then may run more than once, but a change of the record counts once: the record keeps
-   * up to 4,096 answers that their callers may not have yet. @defaultValue false: at most once
+   * Resends the call if its response was lost. The handler may then run more than once, but a change of the record is
+   * applied only once: up to 4,096 responses that their callers may not have received are stored with the record.
+   * @defaultValue false: at most once
    */
   readonly repeat?: boolean;
-  /** Such calls of this node to one key reach the handler in the order in which they were made, also while the key moves. @defaultValue false */
+  /**
+   * Ordered calls from this node to one key reach the handler in the order in which they were made, even while the key
+   * moves.
+   * @defaultValue false
+   */
   readonly ordered?: boolean;
   readonly cancel?: CancelToken;
 }
@@ -205,7 +258,7 @@ export interface OwnedCall {
   readonly key: string;
   readonly slot: number;
   readonly body: Uint8Array;
-  /** The node that sent it. */
+  /** The name of the calling node. */
   readonly from: string;
   /** Milliseconds until the caller stops waiting. */
   readonly remainingMs: number;
@@ -214,9 +267,9 @@ export interface OwnedCall {
 /** The outcome of a call. */
 export interface CallResult {
   readonly answer: Uint8Array;
-  /** Changes the record of the key together with the answer. Without it the record stays. */
+  /** Changes the record of the key together with the response. If omitted, the record is unchanged. */
   readonly change?: RecordChange;
-  /** Changes other records in the slot of the call, all or none. Their keys are not hashed: read them with `records`. */
+  /** Changes other records in the slot of the call, atomically. Their keys are not hashed: read them with `records`. */
   readonly others?: readonly (RecordChange & { readonly key: string })[];
   /** Called when the changes are confirmed. It MUST NOT throw, or call placement. */
   readonly confirmed?: () => void;
@@ -227,7 +280,10 @@ export interface RecordChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** What one side of a partition has of a record. Partial sides come last; apart from that, the first side is the newest. */
+/**
+ * The version of a record on one side of a partition. Sides are ordered newest first, except that partial sides come
+ * last.
+ */
 export interface RecordSide {
   readonly value: Uint8Array;
   /** The node that owned the key when the value was written. */
@@ -236,19 +292,20 @@ export interface RecordSide {
   readonly isPartial?: boolean;
 }
 
-/** Where a key is. */
+/** The location of a key, as returned by `Placement.explain`. */
 export interface KeyPlacement {
   readonly role: string;
   readonly slot: number;
   /** The owner; `undefined` while there is none. */
   readonly owner: string | undefined;
-  /** The node that keeps the replica, as far as this node knows: the owner does. */
+  /** The follower that holds the replica. Only the owner knows it; on other nodes it is `undefined`. */
   readonly copy: string | undefined;
   /** Nodes in the order in which they should own the slot. The first one gets it when it is ready. */
   readonly ranked: readonly string[];
   /**
-   * `placed`: the first node owns it. `moving`: another one owns it, and hands it over. `taking-over`: a node asks the others before it becomes the
-   * owner. `no-nodes`: no node of the role is there.
+   * `placed`: the first ranked node owns the slot. `moving`: another node owns it, and will hand it over.
+   * `taking-over`: a node is collecting the promises of the others before it becomes the owner. `no-nodes`: no node of
+   * the role is present.
    */
   readonly state: 'placed' | 'moving' | 'taking-over' | 'no-nodes';
 }
@@ -259,19 +316,22 @@ export interface RoleInfo {
   readonly slots: number;
   /** Slots that this node owns. */
   readonly owned: number;
-  /** Of these, slots whose replica is not in sync: the failure of this node would lose their last changes. */
+  /** Owned slots whose follower is not in sync: the failure of this node would lose their last changes. */
   readonly incomplete: number;
-  /** Owned slots that may lack records, see `PlacedRole.isPartial`. */
+  /** Owned slots that may be missing records, see `PlacedRole.isPartial`. */
   readonly partial: number;
-  /** Slots of other owners of which this node keeps a replica. */
+  /** Slots of other owners of which this node holds a replica. */
   readonly copies: number;
   /** Owned slots that belong on another node and will be handed over. */
   readonly moving: number;
   /** Records in owned slots. */
   readonly records: number;
-  /** How the role is kept now. That differs from its definition while other nodes have another one, or an earlier release. */
+  /**
+   * The replication settings in effect. They differ from the role's definition while other nodes have another
+   * definition, or run an earlier release.
+   */
   readonly kept: { readonly copies: number; readonly strict: boolean; readonly isLossless: boolean };
-  /** Set if all nodes of the role have the same tag `zone`. */
+  /** The `zone` tag of the role's nodes, if they all have the same one. */
   readonly zone?: string;
   /** Strict slots that have stopped, and the nodes whose records they wait for. */
   readonly waiting: { readonly slots: number; readonly nodes: readonly string[] };

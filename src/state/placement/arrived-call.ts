@@ -1,32 +1,35 @@
 import type { MonotonicMs } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 
-/** Names a call that its caller may send again. */
+/** Identifies a call that its caller may resend. */
 export interface CallId {
-  /** The name and the epoch of its node. */
+  /** The name and the epoch of the calling node. */
   readonly caller: string;
   readonly number: number;
-  /** The caller repeats no call with a lower number. */
+  /** The lowest number among the caller's open calls. It never repeats a call with a lower number. */
   readonly oldestOpen: number;
 }
 
-/** A call that has arrived at a node, and the way back to its caller. Exactly one of the last three methods is called, once. */
+/**
+ * A call that has arrived at a node, with the means to respond. Exactly one of `answer`, `moved` and `fail` is called,
+ * once.
+ */
 export interface ArrivedCall {
   readonly key: string;
   readonly body: Uint8Array;
   readonly from: string;
-  /** Names the call, if its caller may send it again. */
+  /** The id of the call, if its caller may resend it. */
   readonly id: CallId | undefined;
-  /** When a call of another node came in. */
+  /** The arrival time of a call from another node. */
   readonly arrivedAt?: MonotonicMs;
   readonly deadlineAt: MonotonicMs;
-  /** True if nobody waits for the answer any more. */
+  /** True if the caller no longer waits for the response. */
   readonly isOver: boolean;
-  /** The handler is entered. A caller on this node then knows that the call may have an effect. */
+  /** Called when the handler starts. A local caller then knows that the call may have had an effect. */
   entered?(): void;
   answer(answer: Uint8Array): void;
-  /** This node does not own the key. `owner` is the node that does, as far as this one knows. */
+  /** Reports that this node does not own the key. `owner` is the node that does, as far as this one knows. */
   moved(owner: string | undefined): void;
-  /** `ran`: whether the handler was entered. */
+  /** Fails the call. `ran` says whether the handler was started. */
   fail(error: ClusterError, ran: boolean): void;
 }

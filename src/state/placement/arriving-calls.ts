@@ -17,7 +17,6 @@ import type { ArrivedCall, CallId } from './arrived-call.js';
 import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
 import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.js';
 
-/** What is needed to serve calls of other nodes. */
 export interface ArrivingCallsDeps {
   readonly clock: Clock;
   readonly links: Links;
@@ -27,8 +26,9 @@ export interface ArrivingCallsDeps {
 }
 
 /**
- * For each link and caller, the newest series of which a call was sent back. The rest of that series must not run, because it would overtake
- * that call. Older series are sent back too: this costs them a round trip, and saves a list.
+ * For each link and caller, the newest series of ordered calls in which a call was refused. The rest of that series
+ * must not run, because it would overtake the refused call. Older series are refused too, which costs them a round trip
+ * but avoids storing a list.
  */
 const refusedSeries = new WeakMap<Link, Map<string, number>>();
 
@@ -118,7 +118,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
   }
 
   onComplete(): void {
-    // As above.
+    // The request is all that a caller sends.
   }
 
   onFail(): void {
@@ -126,7 +126,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
   }
 
   onCredit(): void {
-    // The answer is one item.
+    // The response is a single item, so it needs no further credit.
   }
 
   onCancel(): void {
@@ -138,7 +138,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
     return this.#head.relay?.caller ?? this.#stream.link.peer;
   }
 
-  /** Tells the callers of one link apart. */
+  /** Distinguishes the callers that share one link: name and epoch for a relayed call, empty for the peer itself. */
   get #life(): string {
     const caller = this.#head.relay?.caller;
     return caller === undefined ? '' : `${caller.name} ${caller.epoch}`;
@@ -151,7 +151,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
   }
 }
 
-/** Sends a call to the owner, for a caller without a link to it. Returns what cancels the call. */
+/** Relays a call to the owner, for a caller that has no link to it. Returns a function that cancels the call. */
 function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) | undefined {
   const metadata = writeCallHead(head);
   const tooLarge = findSizeFault(link, metadata.length + call.body.length, false);

@@ -2,7 +2,7 @@ import { readErrorBody } from '../../base/error-body.js';
 import { ClusterError } from '../../base/errors.js';
 import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.js';
 
-/** The error of a call whose stream failed. Its `ran` is false if the handler surely did not run. */
+/** Converts the failure of a call's stream to an error. Its `ran` is false if the handler certainly did not run. */
 export function faultToError(fault: StreamFault, node: string): ClusterError {
   if (fault.kind === 'link') {
     const text = `the link to ${node} ended (${fault.reason}) before the answer`;
@@ -12,12 +12,12 @@ export function faultToError(fault: StreamFault, node: string): ClusterError {
   return readErrorBody({ data: fault.data, node, ran, code: ran ? 'remote' : 'not-executed' });
 }
 
-/** True if the call did not run, and its caller sends it again. */
+/** True if the call did not run, and its caller will resend it. */
 export function isRefusal({ code }: ClusterError, ran: boolean): boolean {
   return !ran && (code === 'unavailable' || code === 'not-executed');
 }
 
-/** An error if the link cannot carry a call or, with `ran`, its answer. */
+/** Returns `too-large` if a payload exceeds the link's limit. `ran` is true for a response, and false for a request. */
 export function findSizeFault({ payloadMaxBytes }: Link, bytes: number, ran: boolean): ClusterError | undefined {
   if (bytes <= payloadMaxBytes) return undefined;
   const text = `the ${ran ? 'answer' : 'call'} has ${bytes} bytes, and the link takes at most ${payloadMaxBytes}`;

@@ -10,25 +10,25 @@ export interface QueuedCall {
 }
 
 /**
- * The open calls of this node to one key, when they must run in order. Calls that are on their way together all take the same route. If one
- * comes back, or the route changes, the others wait until none is on its way. Then they are sent again in their order.
+ * This node's open calls to one key, when they must run in order. All calls in flight take the same route. If one is
+ * refused, or the route changes, the others wait until none is in flight. Then they are resent in their original order.
  */
 export class CallQueue {
   readonly role: string;
   readonly key: string;
-  /** The slot of the key in a role with the most slots. Its low bits are the slot in other roles. */
+  /** The slot of the key in a role with `slotsMax` slots. Its low bits are the slot in smaller roles. */
   readonly hash: number;
-  /** Its calls wait for an owner that has their methods. */
+  /** True for the separate queue of calls that wait for an owner that has their method. */
   readonly isAside: boolean;
-  /** The next queue in its bucket. */
+  /** The next queue in the same bucket of `CallQueues`. */
   next: CallQueue | undefined = undefined;
-  /** Calls that have not ended. */
+  /** Number of calls that have not ended. */
   open = 0;
-  /** Calls that are on their way or run. */
+  /** Number of calls that are in flight or running. */
   sent = 0;
-  /** The link or the local role that has the sent calls. */
+  /** The link, or the local role, to which the calls in flight were sent. */
   route: unknown = undefined;
-  /** See `CallHead.series`. */
+  /** The number of the current series of ordered calls, see `CallHead.series`. */
   series = 0;
   /** The owner that the last refusal named. */
   hint: string | undefined = undefined;
@@ -49,7 +49,7 @@ export class CallQueue {
     (this.#waiting ??= []).push(call);
   }
 
-  /** Sends the waiting calls, unless earlier ones are still on their way. */
+  /** Sends the waiting calls, unless earlier ones are still in flight. */
   resume(): void {
     const { hint } = this;
     const waiting = this.#waiting;
@@ -59,14 +59,17 @@ export class CallQueue {
     waiting.sort((left, right) => left.sequence - right.sequence);
     for (const call of waiting) {
       if (call.isOver) continue;
-      // Behind a call that waits again, no attempt can succeed.
+      // Once a call has gone back to waiting, all later calls must wait behind it.
       if (this.hasWaiting) this.hold(call);
       else call.attempt(hint);
     }
   }
 }
 
-/** The queues with open calls. Most calls add one and remove it, and a `Map` would rebuild its table all the time. */
+/**
+ * A hash table of the queues that have open calls. Most calls add a queue and remove it again, which would make a `Map`
+ * rehash all the time.
+ */
 export class CallQueues {
   readonly #buckets: (CallQueue | undefined)[] = emptySlots(bucketCount);
 

@@ -1,9 +1,10 @@
 /**
- * A call to the owner of a key is one RSocket request. Its data is what the handler gets.
+ * A call to the owner of a key is one RSocket request. Its data is the input of the handler.
  *
- *     request metadata     text role, text key, varints remainingMs, number, oldestOpen unless the number is 0, series, u8 follows;
- *                          if another node passes it on: text owner, text caller, varint epoch of the caller
- *     answer metadata      nothing: the data is the answer; or text owner: the call did not run and belongs there, empty if that is unknown
+ *     request metadata    text role, text key, varints remainingMs, number, oldestOpen unless the number is 0,
+ *                         series, u8 follows; if relayed: text owner, text caller, varint epoch of the caller
+ *     response metadata   none: the data is the response
+ *                         or text owner: the call did not run and belongs to that node; empty if it is unknown
  */
 import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader } from '../../base/bytes.js';
@@ -14,20 +15,23 @@ import { RepeatedText } from '../../base/repeated-text.js';
 import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
 import type { CallId } from './arrived-call.js';
 
-/** What is sent with the body of a call. */
+/** The request metadata that accompanies the body of a call. */
 export interface CallHead {
   readonly role: string;
   readonly key: string;
   readonly remainingMs: number;
   /** The number of a call that may be repeated; 0 for others. */
   readonly number: number;
-  /** The caller repeats no call with a lower number. */
+  /** The lowest number among the caller's open calls. It never repeats a call with a lower number. */
   readonly oldestOpen: number;
-  /** Ordered calls to a key that are on their way together form a series. A later series has a higher number. 0: not ordered. */
+  /**
+   * Ordered calls to a key that are in flight together form a series. A later series has a higher number. 0 if the call
+   * is not ordered.
+   */
   readonly series: number;
   /** True unless the call is the first of its series. */
   readonly follows: boolean;
-  /** Set if the caller has no link to the owner. */
+  /** Set if the caller has no link to the owner, so that another node relays the call. */
   readonly relay: { readonly owner: string; readonly caller: NodeId } | undefined;
 }
 
@@ -49,7 +53,7 @@ export function writeCallHead(head: CallHead): Uint8Array {
   return pool.end();
 }
 
-/** Returns `undefined` if it is malformed. */
+/** Decodes the metadata of a request. Returns `undefined` if it is malformed. */
 export function readCallHead({ bytes, metadataStart, metadataEnd }: PayloadView): CallHead | undefined {
   const reader = new ByteReader(bytes, metadataStart, metadataEnd);
   const role = roleName.read(reader, bytes, roleNameBytesMax);
@@ -74,30 +78,30 @@ function readRelay(reader: ByteReader): CallHead['relay'] {
   return { owner, caller: { name: reader.text(nodeNameBytesMax), epoch: reader.varint() } };
 }
 
-/** Names a call that may be repeated, the same for each attempt. */
+/** The id of a repeatable call, which is the same for each attempt. `undefined` for other calls. */
 export function callId({ name, epoch }: NodeId, number: number, oldestOpen: number): CallId | undefined {
   return number === 0 ? undefined : { caller: `${name} ${epoch}`, number, oldestOpen };
 }
 
-/** The metadata of an answer that names the owner. */
+/** Encodes the metadata of a response that redirects the caller to the owner. */
 export function writeOwner(owner: string | undefined): Uint8Array {
   const writer = pool.begin(headBytes);
   writer.text(owner ?? '');
   return pool.end();
 }
 
-/** The owner that an answer names; `undefined` if it names none. */
+/** The owner that a redirect names; `undefined` if it names none. */
 export function readOwner({ bytes, metadataStart, metadataEnd }: PayloadView): string | undefined {
   const owner = new ByteReader(bytes, metadataStart, metadataEnd).text(nodeNameBytesMax);
   return owner === '' ? undefined : owner;
 }
 
-/** The data of a call or an answer, as bytes that never change. */
+/** The data of a request or response, copied if necessary so that the bytes never change. */
 export function takeData(payload: PayloadView): Uint8Array {
   return payload.isOwned ? payload.data() : pool.copy(payload.bytes, payload.dataStart, payload.dataEnd);
 }
 
 const pool = new BytePool();
 const roleName = new RepeatedText();
-/** Space for all but the key, in the usual case. */
+/** Initial buffer size, which normally fits all metadata except the key. */
 const headBytes = 256;

@@ -6,7 +6,7 @@ import type { PlacementRole } from './api.js';
 import { ownKeyMark } from './answer-memory.js';
 import { areSlots, slotsMax } from './placement-rows.js';
 
-/** Throws `invalid-options`. */
+/** Validates the definition of a role. Throws `invalid-options`. */
 export function checkRole(role: PlacementRole): void {
   const { name, format = 1, slots = 1, copies = 2 } = role;
   const nameBytes = utf8Length(name);
@@ -27,7 +27,7 @@ export function checkRole(role: PlacementRole): void {
   checkFunction('handle', Reflect.get(role, 'handle'));
 }
 
-/** Throws `invalid-value`. */
+/** Validates a key. Throws `invalid-value`. */
 export function checkKey(key: string): void {
   // A UTF-16 unit has at most three bytes of UTF-8.
   const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;
@@ -39,5 +39,5 @@ export function checkKey(key: string): void {
 }
 
 const formatMax = 1_000_000;
-/** Below the limit of the wire, because the key of stored answers is a little longer. */
+/** Max size of a key. It is below the wire limit, because the key of stored responses adds a prefix. */
 const keyBytesMax = 4000;

@@ -1,9 +1,9 @@
 import type { SlotClaim } from './machine/strict-ledger.js';
 
-/** The keys of all strict roles lie below this path. */
+/** The registry path below which all strict roles have their keys. */
 export const claimsPath = '/placement';
 
-/** The value of a slot's key in the registry. */
+/** Encodes a claim as the value of its slot's registry key. */
 export function claimToText({ term, session, holders: replicas, epochs, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
@@ -18,7 +18,7 @@ export function claimToText({ term, session, holders: replicas, epochs, listedIn
   });
 }
 
-/** Returns `undefined` if the text is malformed or of a later version. */
+/** Decodes a claim. Returns `undefined` if the JSON is malformed or of a later version. */
 export function textToClaim(text: string): SlotClaim | undefined {
   const { version, token, owner, epoch, session, holders: replicas, listedIn, leased, epochs } = parseObject(text);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
@@ -39,7 +39,7 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' ? { ...value } : {};
   } catch {
-    // The caller reports the key.
+    // The caller logs the unreadable key.
     return {};
   }
 }

@@ -11,7 +11,7 @@ import { hasStoredRole } from './api/stored-roles.js';
 import { folderContract } from './folder-contract.js';
 import type { PlacementHostOptions, RunningPlacement } from './start.js';
 
-/** One owner and one follower for each key. */
+/** The placement feature, which gives each key an owner and followers. */
 export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
   uses: [registry, sinks],
@@ -25,16 +25,19 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
       { id: 'node' },
     );
-    // Rules of other nodes may need this one for their replicas.
+    // Start placement now, because the rules of other nodes may need this node for their replicas.
     if (copiesOf(host) !== undefined) await host.use(placement);
   },
 });
 
-/** What a module that is built on a node takes from it: a gateway, a rule runner, a module of the program. */
+/**
+ * The parts of a node that are available to a module built on it, such as a gateway, a rule runner or a module of the
+ * program.
+ */
 export interface NodeParts extends HostParts {
   /**
-   * Placement finds one node that owns each key, and keeps a replica on another one. This node takes part from the first call on. Rejects with
-   * `not-started` before `start()` has resolved.
+   * Returns placement, which assigns each key an owner node and replicates it to another node. This node takes part
+   * from the first call on. Rejects with `not-started` before `start()` has resolved.
    */
   placement(): Promise<Placement>;
 }
@@ -44,7 +47,7 @@ export function partsOf(node: HostNode): NodeParts {
   return { ...node.parts, placement: () => placementOf(node) };
 }
 
-/** See `NodeParts.placement`. */
+/** Implements `NodeParts.placement`. */
 export async function placementOf(node: HostNode): Promise<Placement> {
   if (node.state === 'starting') {
     throw new ClusterError('not-started', `node ${node.name} is starting; await start() first`);

@@ -13,7 +13,6 @@ import type { PlacementMachine } from './machine/placement-machine.js';
 import type { PlacementEvent } from './machine/role-context.js';
 import type { MemberFolders } from './role-outsiders.js';
 
-/** What a role needs of its node. */
 export interface HostedRoleDeps {
   readonly self: string;
   readonly clock: Clock;
@@ -27,19 +26,22 @@ export interface HostedRoleDeps {
   readonly folders: MemberFolders;
   readonly registry: () => Registry;
   readonly copies: Copies | undefined;
-  /** Where a node runs: replicas are kept on other hosts. */
+  /** The host on which a node runs. Replicas are placed on different hosts. */
   readonly hostOf: (node: string) => string;
   readonly zoneOf: ZoneOf;
   readonly count: (event: PlacementEvent) => void;
-  /** This node owns more slots. */
+  /** Called when this node has become the owner of a slot. */
   readonly moved: () => void;
-  /** The role is left. */
+  /** Called when this node has left the role. */
   readonly ended: () => void;
-  /** Runs what deletes the records. A later role of this name lacks none, and cannot begin meanwhile. */
+  /**
+   * Runs `run`, which deletes the role's records. A later role of this name cannot start meanwhile, and does not regard
+   * those records as missing.
+   */
   readonly erase: (run: () => Promise<void>) => Promise<void>;
 }
 
-/** A role as a module gives it, or one of which this node only keeps replicas. */
+/** A role as a module defines it or, with `isCopyOnly`, a role of which this node only holds replicas. */
 export interface RoleDefinition extends PlacementRole {
   readonly isCopyOnly?: true;
 }

@@ -86,7 +86,7 @@ export class OwnPart {
 
   #check(key: string, value: Uint8Array, old: OwnRow | undefined): void {
     const { rowsMax, keyBytesMax, valueBytesMax, partBytesMax } = this.#limits;
-    // UTF-8 needs at most three bytes for each UTF-16 unit; exact counting would cost more than it helps.
+    // UTF-8 needs at most three bytes for each UTF-16 unit. This bound is cheaper than an exact count.
     if (key.length * 3 > keyBytesMax) throw tooLarge('key characters', key.length, Math.floor(keyBytesMax / 3));
     if (value.length > valueBytesMax) throw tooLarge('value bytes', value.length, valueBytesMax);
     if (old === undefined && this.#rows.size >= rowsMax) throw tooLarge('rows', this.#rows.size + 1, rowsMax);

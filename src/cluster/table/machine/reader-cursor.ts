@@ -10,15 +10,16 @@ interface Snapshot {
 }
 
 /**
- * Remembers how far one reader has got in this node's part. There is no queue: when the link has credit, the next
- * changes are read from the part itself, so a slow reader costs only a few numbers. A snapshot sends all rows, followed
- * by the log since its beginning. Rows that changed meanwhile are sent again, so the reader ends with the right
- * content.
+ * Tracks one reader's position in this node's part of a table. There is no send queue: when the link has credit, the
+ * next changes are read from the part itself, so a slow reader costs only a few numbers. A snapshot sends all rows,
+ * followed by the log since the snapshot began. Rows that changed meanwhile are sent again, so the reader ends up with
+ * the current content.
  */
 export class ReaderCursor {
   readonly #table: string;
   readonly #part: OwnPart;
   readonly #limits: TableLimits;
+  /** The revision up to which changes have been sent. */
   #sent: number;
   #held = 0;
   #snapshot: Snapshot | undefined;
@@ -39,7 +40,7 @@ export class ReaderCursor {
     return this.#snapshot !== undefined || this.#sent < this.#part.revision;
   }
 
-  /** The reader asks for everything after a revision. */
+  /** Handles the reader's request for all changes after `revision`. With `full`, a snapshot is sent in any case. */
   pull(revision: number, full: boolean): void {
     this.#snapshot = undefined;
     this.#held = full ? 0 : Math.min(revision, this.#part.revision);
@@ -47,7 +48,7 @@ export class ReaderCursor {
     else this.#sent = revision;
   }
 
-  /** The reader acknowledged a revision. Returns false if it was known before. */
+  /** Records the reader's acknowledgement of a revision. Returns false if it is not new, or is ahead of the part. */
   acknowledge(revision: number): boolean {
     if (revision <= this.#held || revision > this.#part.revision) return false;
     this.#held = revision;
@@ -69,7 +70,7 @@ export class ReaderCursor {
     const through = this.#part.revision;
     writeHead(writer, version, tableMessages.changes, this.#table);
     writer.varint(this.#sent);
-    // The end comes before the rows in the message, so `#findEnd` must first find out how many rows fit.
+    // The last revision precedes the rows in the message, so `#findEnd` must first work out how many rows fit.
     const end = this.#findEnd(through);
     writer.varint(end);
     for (let revision = this.#sent + 1; revision <= end; revision += 1) {
@@ -94,7 +95,7 @@ export class ReaderCursor {
     for (let revision = this.#sent + 1; revision <= through; revision += 1) {
       const key = this.#part.findKeyAt(revision) ?? '';
       const row = this.#part.rows.get(key);
-      // A row that has changed again is left out. It still counts, because to look it up takes time.
+      // A row that has changed again is skipped. It still counts a few bytes, because its lookup takes time.
       bytes += key.length + (row?.revision === revision ? row.value.length + 8 : 4);
       if (bytes >= this.#limits.chunkBytes) return revision;
     }

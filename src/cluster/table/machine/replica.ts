@@ -5,13 +5,13 @@ import { rowHash } from './row-hash.js';
 import type { TableLimits } from './table-limits.js';
 import { rowOps } from './table-wire.js';
 
-/** Learns of each changed row. */
+/** Is notified of each changed row. */
 export interface ReplicaListener {
   set(node: NodeId, key: string, value: Uint8Array): void;
   removed(node: NodeId, key: string): void;
 }
 
-/** The result of a message: applied, out of order (ask again), or malformed. */
+/** The result of applying a message. `gap` means that it was out of order, so the rows must be requested again. */
 export type ReplicaOutcome = 'applied' | 'gap' | 'malformed';
 
 interface Incoming {
@@ -21,7 +21,7 @@ interface Incoming {
   readonly seen: Set<string> | undefined;
 }
 
-/** A copy of another node's part of one table, for one epoch of that node. */
+/** This node's replica of another node's part of one table, for one epoch of that node. */
 export class Replica {
   readonly node: NodeId;
   readonly #limits: TableLimits;
@@ -43,12 +43,14 @@ export class Replica {
     return this.#rows;
   }
 
-  /** This copy equals the writer's part at this revision. */
+  /** The revision of the writer's part that this replica matches. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Rows beyond the limits. While there are some, the hash cannot match. */
+  /**
+   * Number of rows dropped because they exceeded the limits. While it is above 0, the hash cannot match the writer's.
+   */
   get dropped(): number {
     return this.#dropped;
   }
@@ -57,7 +59,7 @@ export class Replica {
     return { revision: this.#revision, hash: this.#hash };
   }
 
-  /** Forgets an incomplete snapshot. */
+  /** Discards the progress of an incomplete snapshot. */
   abandon(): void {
     this.#incoming = undefined;
   }
@@ -121,7 +123,7 @@ export class Replica {
       this.#dropped += 1;
       return;
     }
-    // Most rows have the same value. Sharing it saves memory: a copy of three bytes needs two hundred.
+    // Most rows have the same value. Sharing one array saves memory: an array of three bytes takes about 200.
     const value = sameBytes(this.#last, lent) ? this.#last : lent.slice();
     this.#last = value;
     if (old !== undefined) this.#hash ^= rowHash(key, old);
@@ -141,7 +143,10 @@ export class Replica {
   }
 }
 
-/** A function, because TypeScript assumes that a property does not change between two reads. */
+/**
+ * True if the reader ran out of valid input. This is a function, because TypeScript assumes that `reader.ok` does not
+ * change between two reads.
+ */
 function isCut(reader: ByteReader): boolean {
   return !reader.ok;
 }

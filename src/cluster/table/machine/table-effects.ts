@@ -2,15 +2,18 @@ import type { NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
 import type { TableChange } from '../api.js';
 
-/** What the table state machine asks its driver to do. None of these may call the state machine. */
+/** Effects that the driver performs for the table state machine. None of them may call back into the state machine. */
 export interface TableEffects {
   /** Sends rows on the channel that this node opened. Uses one credit; may be lost with the link. */
   sendRows(link: number, message: Uint8Array): void;
-  /** Sends an answer on the channel that the peer opened. Uses one credit; may be lost with the link. */
+  /**
+   * Sends an acknowledgement or a pull request on the channel that the peer opened. Uses one credit; may be lost with
+   * the link.
+   */
   sendAnswer(link: number, message: Uint8Array): void;
   /** Another node's part changed. */
   changed(table: string, change: TableChange): void;
-  /** A peer holds more than before, or is gone: check `isHeld` again. */
+  /** A peer's acknowledged revision changed, or the peer is gone: check `isHeld` again. */
   heldMoved(): void;
   /** There is something to send: call `pump` for every link at the end of the turn. May be called several times. */
   wake(): void;
@@ -27,9 +30,9 @@ export interface TableCounts {
   /** Messages out of order. */
   gaps: number;
   malformed: number;
-  /** Requests for rows because a digest differed. */
+  /** Requests for rows that were caused by a differing digest. */
   repairs: number;
-  /** Rows of other nodes beyond the limits. */
+  /** Rows of other nodes that were dropped because they exceeded the limits. */
   dropped: number;
 }
 
@@ -45,7 +48,7 @@ export interface DigestFrom {
   readonly digest: TableDigest;
 }
 
-/** Messages that may be sent now in each direction. */
+/** Number of messages that may be sent now on each of a link's two channels. */
 export interface PumpCredit {
   readonly rows: number;
   readonly answers: number;

@@ -1,4 +1,4 @@
-/** Limits of every table. Writers refuse more; readers drop and count more. */
+/** Limits of every table. A writer rejects a row that exceeds them; a reader drops and counts it. */
 export interface TableLimits {
   /** Rows of one node's part of one table: enough for 100,000 device subscriptions. */
   readonly rowsMax: number;
@@ -8,15 +8,15 @@ export interface TableLimits {
   readonly valueBytesMax: number;
   /** Bytes of all keys and values of one part. */
   readonly partBytesMax: number;
-  /** Recent changes that readers can catch up on; readers that are further behind get a snapshot. */
+  /** Number of recent changes in the log. A reader that is further behind gets a snapshot. */
   readonly logMax: number;
   /**
    * Size at which a chunk is closed; rows are never split. Small, so that other streams of the link do not wait long.
    */
   readonly chunkBytes: number;
-  /** Most chunks for one link in one turn of the event loop. */
+  /** Max chunks sent on one link in one turn of the event loop. */
   readonly chunksPerTurnMax: number;
-  /** How long a reader that saw a newer digest waits for the rows before it asks for them. */
+  /** How long a reader that saw a newer digest waits for the rows before it requests them. */
   readonly patienceMs: number;
 }
 
@@ -32,11 +32,11 @@ export const tableLimits: TableLimits = {
   patienceMs: 1500,
 };
 
-/** Most tables of one node. Gossip carries at most as many digests. */
+/** Max tables of one node. Gossip carries at most as many digests. */
 export const tablesMax = 16;
 
-/** Longest name of a table in bytes. */
+/** Max length of a table name in bytes. */
 export const tableNameBytesMax = 32;
 
-/** Most nodes that are remembered as removed, so that late messages cannot bring their rows back. */
+/** Max nodes whose newest epoch is remembered, so that late messages cannot bring back the rows of a removed node. */
 export const floorsMax = 8192;

@@ -13,16 +13,24 @@ import { floorsMax, tableNameBytesMax, tablesMax, type TableLimits } from './tab
 import { readHead, tableMessages, writeHead } from './table-wire.js';
 
 /**
- * The state machine of shared tables; each node writes its own part. A reader says which revision it has. The writer
- * sends the changes since then, or a snapshot if its log does not reach back that far. Acknowledgements show when
- * everybody has a revision. Gossip carries a digest (revision and hash) of each part; a reader whose copy differs asks
- * for the rows. Parts are identified by name and epoch. Messages of an epoch older than the newest known one are
- * ignored.
+ * State machine of the shared tables, driven by `SharedTables`. Each node writes its own part of a table, and holds a
+ * read-only replica of every other node's part.
+ *
+ * On each link, the reader sends `pull` with the revision that it has. The writer responds with the changes since then,
+ * or with a snapshot if its log does not reach back that far, and from then on sends new changes as they occur. The
+ * reader acknowledges them with `held`, so the writer knows when all peers have a revision.
+ *
+ * Gossip carries a digest (revision and hash) of each part. A reader pulls again if it stays behind the digest for
+ * `patienceMs`, and requests a snapshot if the hashes differ at the same revision.
+ *
+ * A part is identified by node name and epoch. Rows are ignored if their epoch is older than the newest known one, or
+ * if the membership has removed the node.
  */
 export class TableMachine {
   readonly #limits: TableLimits;
   readonly #tables = new Map<string, Table>();
   readonly #links = new Map<number, LinkState>();
+  /** The newest known epoch of each node, by name. */
   readonly #floors = new BoundedMap<string, Floor>(floorsMax);
   readonly #writer = new ByteWriter(1024);
   readonly counts: TableCounts = { stale: 0, unknown: 0, gaps: 0, malformed: 0, repairs: 0, dropped: 0 };
@@ -59,18 +67,18 @@ export class TableMachine {
     return this.#table(name).part.digest();
   }
 
-  /** The copy of another node's part, if there is one for exactly this epoch. */
+  /** The replica of another node's part, if there is one for exactly this epoch. */
   findReplica(name: string, node: NodeId): Replica | undefined {
     const replica = this.#table(name).replicas.get(node.name);
     return replica?.node.epoch === node.epoch ? replica : undefined;
   }
 
-  /** All copies of other nodes' parts. */
+  /** The replicas of all other nodes' parts. */
   replicas(name: string): Iterable<Replica> {
     return this.#table(name).replicas.values();
   }
 
-  /** True when every peer with a link holds this node's part up to `revision`. */
+  /** True when every linked peer has acknowledged this node's part up to `revision`. */
   isHeld(name: string, revision: number): boolean {
     for (const link of this.#links.values()) {
       const cursor = link.cursors.get(name);
@@ -94,7 +102,7 @@ export class TableMachine {
     });
   }
 
-  /** The peer opened its channel: tell it which revision this node has. */
+  /** The peer opened its channel. Pulls each table from the revision that this node has. */
   readable(id: number, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
@@ -102,7 +110,7 @@ export class TableMachine {
     for (const name of this.#tables.keys()) this.#answer(link, name, 'pull', out);
   }
 
-  /** A link is down. The copies stay while the node is a member. */
+  /** A link is down. The replicas of the peer's parts are retained while it is a member. */
   linkDown(id: number, isMember: boolean, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
@@ -114,7 +122,7 @@ export class TableMachine {
     out.heldMoved();
   }
 
-  /** A member has joined, perhaps again. Copies of its older epochs are dropped. */
+  /** A member has joined, perhaps again. Replicas of its older epochs are dropped. */
   memberSeen(node: NodeId, out: TableEffects): void {
     const floor = this.#floors.get(node.name);
     if (floor?.epoch === node.epoch) this.#floors.set(node.name, { epoch: node.epoch, removed: false });
@@ -126,14 +134,14 @@ export class TableMachine {
     }
   }
 
-  /** A member left or failed. An old epoch changes nothing. */
+  /** A member left or failed, so its replicas are dropped. Ignored if a newer epoch of the node is known. */
   memberGone(node: NodeId, out: TableEffects): void {
     if ((this.#floors.get(node.name)?.epoch ?? 0) > node.epoch) return;
     this.#floors.set(node.name, { epoch: node.epoch, removed: true });
     for (const name of this.#tables.keys()) this.#drop(name, node, out);
   }
 
-  /** Gossip brought a digest of another node's part. */
+  /** Handles a gossiped digest of another node's part, and requests rows if the local replica lags or differs. */
   heard(from: DigestFrom, now: MonotonicMs, out: TableEffects): void {
     const link = this.#findLinkOf(from.node);
     if (link?.readable !== true || this.#isStale(from.node)) return;
@@ -201,8 +209,8 @@ export class TableMachine {
   }
 
   /**
-   * A message on the channel that this node opened: what the peer has or asks for. The bytes are only valid during the
-   * call.
+   * Handles a message on the channel that this node opened: an acknowledgement or a pull request of the peer. The bytes
+   * are only valid during the call.
    */
   receiveAnswer(id: number, reader: ByteReader, out: TableEffects): void {
     const link = this.#links.get(id);
@@ -239,7 +247,7 @@ export class TableMachine {
         this.#answer(link, name, 'held', out);
         return;
       case 'gap': {
-        // Messages that were already on their way are out of order too; ask only once.
+        // Messages that were already in flight are out of order too, so pull only once for each revision.
         const revision = this.findReplica(name, link.node)?.revision ?? 0;
         this.counts.gaps += 1;
         if (link.gapAt.get(name) === revision) return;
@@ -252,7 +260,7 @@ export class TableMachine {
     }
   }
 
-  /** At most one answer waits for each table. A `pull` replaces an acknowledgement. */
+  /** Queues a response. At most one is pending for each table: `full` replaces `pull`, which replaces `held`. */
   #answer(link: LinkState, name: string, answer: Answer, out: TableEffects): void {
     const waiting = link.answers.get(name);
     if (waiting === undefined || answerRank[answer] > answerRank[waiting]) link.answers.set(name, answer);
@@ -320,6 +328,7 @@ export class TableMachine {
   }
 }
 
+/** A reader's response: acknowledge the revision (`held`), request changes (`pull`), or request a snapshot (`full`). */
 type Answer = 'held' | 'pull' | 'full';
 
 const answerRank: Readonly<Record<Answer, number>> = { held: 0, pull: 1, full: 2 };
@@ -343,14 +352,17 @@ interface Table {
 interface LinkState {
   readonly id: number;
   readonly node: TablePeer;
+  /** The peer's position in this node's part of each table that it has pulled. */
   readonly cursors: Map<string, ReaderCursor>;
+  /** The response that is waiting for credit, by table. */
   readonly answers: Map<string, Answer>;
-  /** Requests for tables that are not open here yet. */
+  /** Pull requests for tables that are not open on this node yet. */
   readonly early: Map<string, Pull>;
-  /** The revision at which this node has already asked again after a gap. */
+  /** For each table, the revision from which this node has already pulled again after a gap. */
   readonly gapAt: Map<string, number>;
+  /** True once the peer has opened its channel, so that this node can pull its rows. */
   readable: boolean;
-  /** For each table that is behind: its revision when a newer digest was first seen, and the time. */
+  /** For each table whose replica is behind a gossiped digest: the replica's revision, and when that was first seen. */
   readonly lags: Map<string, { readonly revision: number; readonly since: MonotonicMs }>;
 }
 

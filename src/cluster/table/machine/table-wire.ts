@@ -1,5 +1,5 @@
 /**
- * Messages of the `table` channel. The writer of a part opens the channel: rows travel on it, answers travel back.
+ * Messages of the `table` channel. The writer of a part opens the channel and sends rows; the reader sends responses.
  *
  *     every message   u8 version, u8 kind, text table
  *     1 changes       varint from, varint through, then rows: u8 1 text key block value | u8 2 text key
