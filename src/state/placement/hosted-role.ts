@@ -28,12 +28,28 @@ import { SlotCalls } from './slot-calls.js';
 import { checkChanges, checkValue, SlotChanges } from './slot-changes.js';
 import { countRecords, countSlots, recordsOf, type SlotCounts } from './slot-counts.js';
 
-/** One role on a node that joined it. */
+/**
+ * Driver of one role on a node that has joined it, and the `PlacedRole` that the module holds. `NodePlacement` creates
+ * it, ticks it, and passes it the incoming calls.
+ *
+ * `RoleMachine` decides who owns and replicates each slot. This class connects it to the module (`RoleCallbacks`,
+ * `SlotCalls`, `SlotChanges`), the data directory (`RoleStore`), the registry (`RoleMode`) and this node's rows in the
+ * placement table (`OwnRows`).
+ *
+ * The node's phase in the role starts as `new`, and becomes `settled` when it should get slots. It is `leaving` after
+ * `leave`, and also, temporarily, while its disk is failing. `end` is final: it runs when all slots are handed over,
+ * when the deadline for leaving has passed, or on `erase`.
+ *
+ * Only an owned slot can be read or written; for any other, those methods fail with `unavailable`.
+ */
 export class HostedRole implements PlacedRole {
   readonly name: string;
   readonly slots: number;
-  /** Resolves when each slot has an owner and those of this node have their replicas, or when the role is left. */
+  /**
+   * Resolves when each slot has an owner and this node's slots have their followers, or when this node leaves the role.
+   */
   readonly ready: Promise<void>;
+  /** Resolves `ready`. It is `undefined` once it has been called. */
   #whenReady: (() => void) | undefined;
   #definition: RoleDefinition;
   readonly #deps: HostedRoleDeps;
@@ -47,12 +63,21 @@ export class HostedRole implements PlacedRole {
   readonly #store: RoleStore | undefined;
   readonly #mode: RoleMode;
   readonly #standing: RoleStanding;
-  /** What stays in the data folder of a node that leaves. When it returns, it needs only what changed. */
+  /**
+   * Contents of the slots that a leaving node has dropped from memory, but leaves in its data directory. When it
+   * returns, it needs only the changes since then.
+   */
   readonly #leftOnDisk = new Map<number, SlotContents>();
-  /** This node has changed records as an owner in the present mode. It may lose the slots before it learns that it is overruled. */
+  /**
+   * True if this node has changed records as an owner in the current mode. It is remembered here, because the node may
+   * lose its slots before it learns that strict nodes discard those changes.
+   */
   #hasChanges = false;
+  /** When the changes of `writeUnconfirmed` were last flushed. */
   #flushedAt = 0;
+  /** Set once `leave` or `erase` was called: the promise of `leave`, and its deadline. */
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
+  /** Resolves the promise of `leave`. */
   #whenLeft: (() => void) | undefined;
 
   constructor(definition: RoleDefinition, deps: HostedRoleDeps) {
@@ -110,12 +135,12 @@ export class HostedRole implements PlacedRole {
     return this.#mode.ledger !== undefined;
   }
 
-  /** False if the role needs a second node. */
+  /** False if the role needs a second node to confirm changes. */
   get confirmsAlone(): boolean {
     return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
   }
 
-  /** False while the role starts or ends on this node. */
+  /** False while the role is starting or ending on this node. */
   get isSteady(): boolean {
     return this.#rows.phase === 'settled' && this.#whenReady === undefined;
   }
@@ -128,7 +153,10 @@ export class HostedRole implements PlacedRole {
     return this.#definition.isCopyOnly === true;
   }
 
-  /** Gives a role that owns no slot another definition with the same slots and format. The replicas stay. */
+  /**
+   * Replaces the definition of a role that owns no slot with one that has the same slots and format. The replicas are
+   * retained.
+   */
   redefine(definition: RoleDefinition): void {
     this.#definition = definition;
     this.#callbacks.role = definition;
@@ -237,7 +265,8 @@ export class HostedRole implements PlacedRole {
 
   async erase(): Promise<void> {
     this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
-    // A later role of this name would wait for ever for the listed replicas. After `leave` the ledger is closed, and the claims stay.
+    // Void the claims, or a later role of this name would wait forever for the listed replicas. After `leave` the
+    // ledger is closed, and the claims stay.
     this.#mode.ledger?.endClaims();
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
     await this.#deps.erase(async () => this.#store?.erase());
@@ -257,7 +286,7 @@ export class HostedRole implements PlacedRole {
     return this.#state(slot).ownership?.handover?.to !== undefined && this.#calls.holdBack(slot, calls, resume);
   }
 
-  /** Other nodes joined or left the role, or are in another phase. */
+  /** Recomputes the candidates for ownership and the settings, after a node has joined, left or changed its phase. */
   nodesChanged(): void {
     const { self, view, hostOf, zoneOf, clock, machine } = this.#deps;
     const candidates: Candidate[] = [];
@@ -279,7 +308,6 @@ export class HostedRole implements PlacedRole {
     this.#machine.setCandidates(candidates, clock.now());
   }
 
-  /** Called regularly. */
   tick(now: MonotonicMs): void {
     this.#checkMode(now);
     this.#checkDisk(now);
@@ -313,7 +341,7 @@ export class HostedRole implements PlacedRole {
     return countSlots(this.name, this.#machine.context);
   }
 
-  /** The node that has the replica of a slot which this node owns. */
+  /** The follower that has all confirmed changes of a slot which this node owns. */
   copyOf(slot: number): string | undefined {
     const { ownership } = this.#state(slot);
     return ownership === undefined ? undefined : findCopy(ownership)?.node;
@@ -324,7 +352,10 @@ export class HostedRole implements PlacedRole {
     return order.filter(({ isCopyOnly }) => isCopyOnly !== true).map(({ name }) => name);
   }
 
-  /** The node stops, or has left the role: nobody gets an answer from here any more. */
+  /**
+   * Ends the role on this node, which stops or has left it. Slots that it still owns are released as lost, and their
+   * unconfirmed changes fail.
+   */
   end(): void {
     const { machine, ended } = this.#deps;
     machine.roles.delete(this.name);
@@ -347,13 +378,16 @@ export class HostedRole implements PlacedRole {
     this.#whenLeft?.();
   }
 
-  /** Returns true if this node should leave its slots to the others. */
+  /**
+   * Passes the degraded nodes to avoid on to the state machine. Returns true if this node is one of them, and should
+   * leave its slots to the others.
+   */
   #checkDegraded(now: MonotonicMs): boolean {
     const { self, degraded } = this.#deps;
     const { ranking } = this.#machine.context;
     if (this.isStrict) degraded.look();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
-    // A role may have only three of five nodes. Then nobody can replace the third replica, and it must stay listed.
+    // A role may have only three of five nodes. Then no node can replace the third replica, so it must stay listed.
     this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
@@ -459,7 +493,7 @@ export class HostedRole implements PlacedRole {
     throw new ClusterError('not-found', `role ${this.name} has ${this.slots} slots, and no slot ${slot}`);
   }
 
-  /** The state of a slot that this node owns. */
+  /** The state of a slot that this node owns. Throws `unavailable` for any other slot. */
   #owned(slot: number): SlotState {
     const state = this.#state(slot);
     if (state.ownership === undefined) {
@@ -490,7 +524,7 @@ export class HostedRole implements PlacedRole {
   }
 }
 
-/** Unconfirmed changes are sent at every second tick. */
+/** Min interval between flushes of `writeUnconfirmed` changes. In effect they are sent at every second tick. */
 const unconfirmedMs = 150;
-/** Longest wait for the other nodes, unless running calls were given more. */
+/** Max time that `leave` waits for the handovers, unless running calls were given longer. */
 const leaveMsMax = 12_000;

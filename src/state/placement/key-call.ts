@@ -13,42 +13,63 @@ import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
 import type { CallQueue, QueuedCall } from './call-queue.js';
 import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
 
-/** Where a call goes: to this node, over a link, or nowhere for now. `no-role`: no node has the role. */
+/**
+ * Where to send a call: to this node (`here`), over a link, or nowhere yet (`wait`). `no-role` means that no node has
+ * the role.
+ */
 export type CallTarget =
   | { readonly kind: 'here'; readonly owner: string; readonly route: { serve(call: ArrivedCall): void } }
   | { readonly kind: 'link'; readonly owner: string; readonly route: Link }
   | { readonly kind: 'wait' }
   | { readonly kind: 'no-role' };
 
-/** What a call needs of its node. */
+/** The services that a `KeyCall` uses. `KeyCaller` implements them. */
 export interface KeyCallOwner {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly isStopped: boolean;
-  /** See `CallHead.oldestOpen`. */
+  /** The lowest number among this node's open repeatable calls, see `CallHead.oldestOpen`. */
   readonly oldestOpen: number;
-  /** A number that is higher each time. */
+  /** Returns a strictly increasing number. */
   nextSequence(): number;
-  /** Finds the owner. `hint` is the node that another one named. */
+  /** Finds the route to the key's owner. `hint` is the owner that a redirect named. */
   findTarget(queue: CallQueue, hint: string | undefined): CallTarget;
   /** A node whose version of the role has this method. */
   findNodeWith(role: string, method: string): string | undefined;
-  /** Resumes the queue of the call when the owner may be known. Returns false if too many calls are open. */
+  /**
+   * Registers the call's queue, to be resumed when the owner may be known. Returns false if too many calls are open.
+   */
   wait(call: KeyCall): boolean;
-  /** Takes the call out of its queue, and returns the queue of those calls to its key that wait for another version of the role. */
+  /**
+   * Removes the call from its queue, and returns the separate queue of the calls to its key that wait for another
+   * version of the role.
+   */
   putAside(call: KeyCall): CallQueue;
-  /** The call has ended. */
+  /** Called once when the call has ended. */
   ended(call: KeyCall): void;
 }
 
-/** One call to the owner of a key, wherever that is. It is the receiver of its answer and its own deadline. */
+/**
+ * One outgoing call to the owner of a key, from `Placement.call` until its promise settles. The owner may be this node,
+ * and may change meanwhile. The object is also the sink of its response stream and its own entry in the timer wheel.
+ *
+ * A call is waiting in its `CallQueue` (`#at` is undefined), in flight to a node (`#at` is set), or over. It goes back
+ * to waiting when the node redirects or refuses it, or does not have its method yet. After a lost link it is resent
+ * only if it is repeatable.
+ *
+ * Invariants:
+ * - `queue.sent` counts exactly the calls in flight.
+ * - An ordered call does not overtake an earlier one, unless that one is parked because the owner does not have its
+ *   method.
+ * - At the deadline, the error says `ran: false` only if no attempt can have reached the handler.
+ */
 export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry {
   readonly request: KeyCallRequest;
   readonly deadlineAt: MonotonicMs;
-  /** See `CallHead.number`. */
+  /** The number of a repeatable call; 0 for other calls. See `CallHead.number`. */
   readonly number: number;
   readonly sequence: number;
-  /** A call that is not ordered has a queue of its own. */
+  /** The queue of the calls to this key. A call that is not ordered has a queue of its own. */
   queue: CallQueue;
   isOver = false;
   wheelNext: WheelEntry | undefined = undefined;
@@ -61,16 +82,17 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   #reject: (error: ClusterError) => void = ignore;
   #unlisten: Unlisten | undefined;
   #stream: Stream | undefined;
-  /** The node that has the call now. */
+  /** The owner to which the call is in flight; `undefined` while it waits. */
   #at: string | undefined;
-  /** Set while the call is on its way or runs. */
+  /** True once the current attempt was sent over a link, or has entered the local handler. */
   #mayRun = false;
-  /** Set when an earlier attempt may have run. */
+  /** True if an earlier attempt lost its link, and so may have run. */
   #wasLost = false;
+  /** True once the call has waited. Until then its remaining time is the full timeout, without a read of the clock. */
   #hasWaited = false;
-  /** How often the call was sent to a node that does not own the key. */
+  /** How often the call was redirected by a node that does not own the key. */
   #moves = 0;
-  /** Set when an owner lacked the method. */
+  /** Set when an owner did not have the method: that owner, its error and the method. */
   #missing: { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string } | undefined =
     undefined;
 
@@ -184,7 +206,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   onComplete(): void {
-    // An answer ends the stream too.
+    // The response already ends the stream.
   }
 
   onFail(fault: StreamFault): void {
@@ -197,7 +219,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   onCancel(): void {
-    // As above.
+    // The request is all that is sent, so there is nothing to cancel.
   }
 
   #listen(cancel: CancelToken): void {
@@ -208,12 +230,15 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
   }
 
-  /** The update about a node that has just joined the role may still be on its way. */
+  /**
+   * True during the first `updateWaitMs` of the call, when the table update about a node that has just joined the role
+   * may still be in flight.
+   */
   get #isYoung(): boolean {
     return this.deadlineAt - this.#owner.clock.now() >= this.#timeoutMs - updateWaitMs;
   }
 
-  /** Empty unless an owner lacked the method, and another node has it. */
+  /** The end of the timeout message if an owner did not have the method and another node has it; otherwise empty. */
   #explainMissing(): string {
     if (this.#missing === undefined) return '';
     const { owner, method } = this.#missing;
@@ -221,7 +246,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     return node === undefined ? '' : `: node ${node} has ${method}, but the owner ${owner} runs another version`;
   }
 
-  /** True if the owner lacks the method, and a later owner may have it. The call has stepped aside then. */
+  /**
+   * True if the error says that the owner does not have the method, and a later owner may have it. An ordered call is
+   * then parked.
+   */
   #expectsMethod(error: ClusterError): boolean {
     const method = findMissingMethod(error);
     if (method === undefined) return false;
@@ -231,11 +259,12 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     return true;
   }
 
-  /** False if the call could overtake an earlier one, or if the owner would have to keep too many answers. */
+  /** False if the call could overtake an earlier one, or if the owner would have to store too many responses. */
   #mayTake({ owner, route }: { readonly owner: string; readonly route: unknown }): boolean {
     const { queue } = this;
     if (queue.hasWaiting) return false;
-    // If the refusal came after the deadline, the caller could not know that the call has not run.
+    // Near the deadline, do not retry an owner without the method. If its refusal came too late, the caller could not
+    // know that the call has not run.
     if (owner === this.#missing?.owner && this.#remainingMs < updateWaitMs) return false;
     return queue.sent === 0 || (queue.route === route && (this.number === 0 || queue.sent < repeatableMax));
   }
@@ -280,7 +309,9 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     this.#end(new ClusterError('overloaded', text, { ran: this.#wasLost }));
   }
 
-  /** The wait can last as long as a deploy, so later calls go first. */
+  /**
+   * Parks the call in a separate queue. The wait for its method can last as long as a deploy, so later calls go first.
+   */
   #stepAside(): void {
     if (this.#at !== undefined) this.queue.sent -= 1;
     this.#at = undefined;
@@ -299,7 +330,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     this.#reject(error);
   }
 
-  /** Returns false if the call had ended before. */
+  /** Marks the call as over and releases its resources. Returns false if it was already over. */
   #close(): boolean {
     if (this.isOver) return false;
     this.isOver = true;
@@ -313,14 +344,17 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
 }
 
 const timeoutMsDefault = 10_000;
-/** After this number of nodes that do not own the key, the call pauses for some milliseconds. Later it waits for newer tables. */
+/**
+ * From this many redirects on, the call pauses for some milliseconds before it is resent. From four times as many on,
+ * it waits for a table update or the next tick.
+ */
 const movesMax = 3;
 /** How long a call waits for an update from another node, such as that it has the role or the method. */
 const updateWaitMs = 1000;
-/** Calls to one key that may be repeated and are on their way together. */
+/** Max repeatable calls to one key that are in flight together. */
 const repeatableMax = 256;
 
-/** The functions of the newest promise. This saves a closure for each call. */
+/** The resolver functions of the most recently created promise. Capturing them here saves a closure for each call. */
 const captured: { resolve: (answer: Uint8Array) => void; reject: (error: ClusterError) => void } = {
   resolve: ignore,
   reject: ignore,
@@ -332,5 +366,5 @@ function capture(resolve: typeof captured.resolve, reject: typeof captured.rejec
 }
 
 function ignore(): void {
-  // Replaced when the call begins.
+  // A placeholder, which is replaced when the call begins.
 }

@@ -12,7 +12,6 @@ import { listsMethod, methodsKey, slotsMax } from './placement-rows.js';
 import type { HostedRole } from './hosted-role.js';
 import type { RoleView } from './role-view.js';
 
-/** What is needed to make calls. */
 export interface KeyCallerDeps {
   readonly self: NodeId;
   readonly clock: Clock;
@@ -20,7 +19,7 @@ export interface KeyCallerDeps {
   readonly table: SharedTable;
   readonly findHosted: (role: string) => HostedRole | undefined;
   readonly findView: (role: string) => RoleView | undefined;
-  /** Tells the next owner of a slot that a call waits for it. */
+  /** Notifies the next owner of a slot that a call is waiting for it. */
   readonly want: (node: string, role: string, slot: number) => void;
 }
 
@@ -31,14 +30,17 @@ export class KeyCaller implements KeyCallOwner {
   isStopped = false;
   readonly #deps: KeyCallerDeps;
   readonly #deadlines: TimerWheel;
+  /** The queues with calls that wait for an owner, by role. */
   readonly #waiting = new Map<string, Set<CallQueue>>();
-  /** Created by the first ordered call. */
+  /** The queues of ordered calls. Created by the first such call. */
   #queues: CallQueues | undefined;
   /** Numbers of the open calls that may be repeated. */
   readonly #repeatable = new Set<number>();
-  /** Since when owners have no link to this node. */
+  /** For each owner without a link to this node, when that was first noticed. */
   readonly #unlinked = new Map<string, MonotonicMs>();
+  /** The pending `drain`: how many calls with a sequence up to `upTo` are still open. */
   #draining: { open: number; readonly upTo: number; readonly done: () => void } | undefined;
+  /** Roles whose retry is scheduled for the end of this turn. */
   readonly #checked = new Set<string>();
   #lastNumber = 0;
   #lastSequence = 0;
@@ -68,7 +70,10 @@ export class KeyCaller implements KeyCallOwner {
     return call.begin();
   }
 
-  /** Calls `done` when the calls that are open now have ended. It is for the stop of the node, which asks once. */
+  /**
+   * Calls `done` when the calls that are open now have ended. Only one drain can be pending; the node calls this once,
+   * when it stops.
+   */
   drain(done: () => void): void {
     if (this.#deadlines.size === 0) done();
     else this.#draining = { open: this.#deadlines.size, upTo: this.#lastSequence, done };
@@ -78,7 +83,7 @@ export class KeyCaller implements KeyCallOwner {
     return (this.#lastSequence += 1);
   }
 
-  /** Owners of a role may be known now. Its waiting calls are sent at the end of the turn. */
+  /** Retries the waiting calls of a role at the end of the turn, because its owners may be known now. */
   check(role: string): void {
     if (!this.#waiting.has(role) || this.#checked.has(role)) return;
     this.#checked.add(role);
@@ -88,13 +93,13 @@ export class KeyCaller implements KeyCallOwner {
     });
   }
 
-  /** Tries all waiting calls again. Called regularly. */
+  /** Retries all waiting calls. Called at each tick. */
   checkAll(): void {
     for (const [node, since] of this.#unlinked) {
       const isOver = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
       if (isOver) this.#unlinked.delete(node);
     }
-    // Calls that must wait longer are added again.
+    // Iterate over a copy, because calls that must wait longer are added again.
     const roles = [...this.#waiting.keys()];
     for (const role of roles) {
       this.#tellWanted(role);
@@ -157,19 +162,26 @@ export class KeyCaller implements KeyCallOwner {
     if (draining.open === 0) draining.done();
   }
 
-  /** A link to a node that can pass calls on. The nodes take turns, because one of them may have no link to the owner either. */
+  /**
+   * Finds a link to a node that can relay calls to the owner. The choice rotates, because a node may have no link to
+   * the owner either.
+   */
   #findRelay(owner: string, view: RoleView): Link | undefined {
     const now = this.clock.now();
     const since = this.#unlinked.get(owner) ?? now;
     this.#unlinked.set(owner, since);
     const turn = Math.floor((now - since) / relayTurnMs);
-    // At first the owner has more likely failed. A call that was passed on to it would have an unknown result.
+    // Do not relay at first, when it is more likely that the owner has failed. A relayed call would then have an
+    // unknown result.
     if (turn === 0) return undefined;
     const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
     return links[turn % links.length];
   }
 
-  /** The slots of a large role get their owners in turns. An earlier release takes them all at once, and does not know the message. */
+  /**
+   * Sends `want` for each slot without an owner that calls are waiting for, because the takeovers of a large role are
+   * throttled. Nodes of earlier releases are skipped: they do not throttle, and do not know the message.
+   */
   #tellWanted(role: string): void {
     const { findHosted, findView, want } = this.#deps;
     const view = findView(role);
@@ -191,8 +203,9 @@ export class KeyCaller implements KeyCallOwner {
   }
 }
 
-/** With more open calls, a call fails instead of waiting for an owner. */
+/** Max open calls. Beyond it, a call fails instead of waiting for an owner. */
 const openMax = 100_000;
+/** How long one relay node is used before the next one is tried. */
 const relayTurnMs = 1000;
-/** After this time a missing link is forgotten, so that nodes which are gone take no memory. */
+/** Time after which an entry of `#unlinked` is removed, so that nodes which are gone take no memory. */
 const unlinkedMsMax = 600_000;

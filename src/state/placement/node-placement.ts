@@ -38,7 +38,6 @@ import { findSlots, RoleView } from './role-view.js';
 import { StoreCapacity } from './stored/store-capacity.js';
 import type { SparedRecords } from './api/spared-records.js';
 
-/** What placement needs of its node. */
 export interface NodePlacementDeps {
   readonly links: Links;
   readonly membership: Membership;
@@ -51,21 +50,34 @@ export interface NodePlacementDeps {
   readonly concerns: Pick<Concerns, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly startup: Pick<Startup, 'add'>;
-  /** Missing without a data folder. */
+  /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
   readonly spared?: SparedRecords | undefined;
   readonly folders: MemberFolders;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of the node. */
   readonly copies: Copies | undefined;
-  /** Called only for strict roles. */
+  /** Returns the registry. Called only for strict roles. */
   readonly registry: () => Registry;
 }
 
-/** Events since the start, by their names. */
+/** How often each event has occurred since the start, by name. */
 export type PlacementCounts = Readonly<Record<string, number>>;
 
-/** Runs placement on a node: the state machine with links, tables and timers. */
+/**
+ * Driver of placement on one node, created by the placement feature. It feeds `PlacementMachine` with messages
+ * (`PeerChannels`), the set of present nodes (`PresentNodes`) and ticks, and routes outgoing calls (`KeyCaller`) and
+ * incoming ones.
+ *
+ * It has a `HostedRole` for each role that this node has joined, and a `RoleView` for each role that it has joined or
+ * called. Views follow the shared table `placement`.
+ *
+ * It shuts down in two steps. `stop` hands all slots over and rejects further joins, while calls to other nodes still
+ * work. `close` then fails the open calls and stops all I/O.
+ *
+ * A message reaches the state machine only if its sender's epoch is the present one. The exception is a slot message of
+ * a node that is not present at all. Slot messages of a node that defines the role differently are dropped.
+ */
 export class NodePlacement implements Placement {
   readonly #deps: NodePlacementDeps;
   readonly #self: string;
@@ -75,17 +87,26 @@ export class NodePlacement implements Placement {
   readonly #caller: KeyCaller;
   readonly #views = new Map<string, RoleView>();
   readonly #hostedRoles = new Map<string, HostedRole>();
-  /** Roles whose records are being deleted. A new one would load some of them, and then lose its own. */
+  /**
+   * Roles whose records are being deleted. They cannot be joined: the new role would load some of the old records, and
+   * then lose its own.
+   */
   readonly #erasing = new Set<string>();
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
   readonly #ticker: Ticker;
+  /** When the last tick ran. A long gap shows that the process was paused. */
   #tickedAt: MonotonicMs;
-  /** How long the last tick has let the next one wait. */
+  /**
+   * The extra delay of the next tick that the idle state machine has allowed. It does not count as a pause of the
+   * process.
+   */
   #restMs = 0;
   readonly #faults: FaultLog;
   readonly #capacity: StoreCapacity;
+  /** The promise of `stop`, once that was called. */
   #stopping: Promise<void> | undefined;
+  /** True after `close`. */
   #isStopped = false;
 
   constructor(deps: NodePlacementDeps) {
@@ -153,15 +174,17 @@ export class NodePlacement implements Placement {
     this.#ticker.start();
   }
 
-  /** Events since the start. */
   get counts(): PlacementCounts {
     return this.#counts;
   }
 
-  /** See `SinkCopiesDeps.placement`. */
+  /**
+   * Joins a role only to hold replicas, or updates its definition. Returns false while this node runs, leaves or erases
+   * the role.
+   */
   keepCopies({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
-    // Its owners merge, so only they can say what a merge loses.
+    // Claim `isLossless`, because the owners do the merging, and only they can say what a merge loses.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
     return true;
   }
@@ -284,7 +307,7 @@ export class NodePlacement implements Placement {
     const { table, clock } = this.#deps;
     await Promise.all(Array.from(this.#hostedRoles.values(), (hosted) => hosted.leave()));
     table.set(nodeRow, nodeRowValue(false));
-    // Calls come until the others know that this node owns nothing.
+    // Calls keep arriving until the other nodes know that this node owns nothing.
     await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
     await waitFor(clock, ownCallsMs, (done) => this.#caller.drain(done));
   }
@@ -322,7 +345,7 @@ export class NodePlacement implements Placement {
   #receive(from: NodeId, item: ByteReader): boolean {
     const now = this.#deps.clock.now();
     const epoch = this.#present.epochOf(from.name);
-    // Messages of an earlier or later life are not for what this node knows now. They are repeated.
+    // Drop the messages of an older or newer epoch of the sender than the one known here. The sender repeats them.
     const isKnown = epoch === from.epoch;
     let lastRole = '';
     let isMisfit = false;
@@ -340,7 +363,7 @@ export class NodePlacement implements Placement {
     });
   }
 
-  /** Looks again who takes part. */
+  /** Recomputes which nodes take part in placement, and passes any change on to the state machine and the roles. */
   #refresh(): void {
     const now = this.#deps.clock.now();
     this.#ticker.wake();
@@ -383,7 +406,7 @@ export class NodePlacement implements Placement {
     this.#caller.check(key.role);
   }
 
-  /** What is known of a role; `undefined` if no node has it. */
+  /** The view of a role, created on first use; `undefined` if no node has the role. */
   #findView(role: string): RoleView | undefined {
     const known = this.#views.get(role);
     if (known !== undefined) return known;
@@ -405,7 +428,9 @@ export class NodePlacement implements Placement {
     return address.slice(0, address.lastIndexOf(':'));
   }
 
-  /** One line for all slots that meet the same trouble. */
+  /**
+   * Logs the warning for an event, if it has one. The log is rate-limited, so that many affected slots cause one line.
+   */
   #warn(role: string, event: string): void {
     const text = warnings[event];
     if (text !== undefined) this.#faults.warn(text, role, { role });
@@ -425,7 +450,7 @@ function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlace
   return (ranked[0] ?? owner) === owner ? 'placed' : 'moving';
 }
 
-/** How long a node that stops waits for the answers to its own calls. */
+/** How long a stopping node waits for the responses to its own calls. */
 const ownCallsMs = 2000;
 const slotsDefault = 4096;
 const warnings: Readonly<Record<string, string>> = {

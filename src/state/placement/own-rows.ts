@@ -14,12 +14,13 @@ import {
   writeRoleRow,
 } from './placement-rows.js';
 
-/** Tells the other nodes about the part of this node in one role. */
+/** Publishes this node's state in one role, and the slots that it owns, as rows of the placement table. */
 export class OwnRows {
   readonly #role: string;
   readonly #table: SharedTable;
   readonly #clock: Clock;
   readonly #slots: readonly SlotState[];
+  /** Indexes of the rows of owned slots that must be rewritten at the end of this turn. */
   readonly #changed = new Set<number>();
   #row: RoleRow;
   #isOver = false;
@@ -62,7 +63,7 @@ export class OwnRows {
     this.setPhase(this.#row.phase);
   }
 
-  /** This node owns a slot, or does not own it any more. The changes of one turn of the event loop are told together. */
+  /** Called when this node gains or loses a slot. The changes of one turn of the event loop are published together. */
   slotChanged(slot: number): void {
     if (this.#changed.size === 0) this.#clock.afterTurn(() => this.#tell());
     this.#changed.add(Math.floor(slot / slotsPerRow));

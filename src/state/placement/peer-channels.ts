@@ -15,32 +15,40 @@ import {
   type StreamSink,
 } from '../../cluster/link/api.js';
 
-/** What the channels need. */
 export interface PeerChannelsDeps {
   readonly links: Links;
   readonly clock: Clock;
-  /** Takes an item of another node. Returns false if it is malformed. */
+  /** Handles an item from another node. Returns false if it is malformed. */
   readonly receive: (from: NodeId, item: ByteReader) => boolean;
-  /** There is a new channel to or from a node. What was on its way over the old one may be lost. */
+  /** Called when a channel to or from a node was opened. Messages in flight on the previous one may be lost. */
   readonly opened: (node: string) => void;
-  /** More waited for a node than the limit. It was dropped, and a new channel begins. */
+  /** Called when the send queue for a node exceeded its limit. The queue is dropped, and the channel is reopened. */
   readonly overflowed: (node: string) => void;
 }
 
 /**
- * Carries the messages of placement between nodes: each node opens one channel to each other one. What is written in one turn of the event loop
- * travels together, in order. Without a channel a third node passes the messages on. They may get lost: the state machine repeats what matters.
+ * Transport of placement messages between nodes, used by `NodePlacement`. Each node opens one channel to every other
+ * one, and only sends on it.
  *
- *     128 pass      text receiver, item
- *     129 passed    text sender, varint epoch, item
- *     130 part      bytes of a long item               131 last part
+ * The messages written in one turn of the event loop are batched into *items*, and sent in order. An item waits in a
+ * bounded queue while the channel has no credit, and a long one is split into parts. If there is no channel to a node,
+ * a third node relays the item.
+ *
+ * Delivery is not guaranteed: the state machine repeats what matters. These tags wrap an item:
+ *
+ *     128 relay     text receiver, item
+ *     129 relayed   text sender, varint epoch, item
+ *     130 part      bytes of a long item
+ *     131 part      the last bytes of a long item
  */
 export class PeerChannels {
   readonly #deps: PeerChannelsDeps;
   readonly #channels = new Map<string, Channel>();
+  /** Channels that were written to in this turn, and are flushed at its end. */
   readonly #written = new Set<Channel>();
-  /** Messages of this turn for nodes without a channel. */
+  /** This turn's messages for nodes without a channel. A third node relays them. */
   readonly #detours = new Map<string, ItemWriter>();
+  /** The nodes to which a channel should be open. */
   #wanted: ReadonlySet<string> = new Set();
   #isFlushPlanned = false;
 
@@ -144,7 +152,7 @@ export class PeerChannels {
     this.#deps.opened(node);
   }
 
-  /** A node that has just started may refuse the channel. */
+  /** Retries opening a channel after a delay, because a node that has just started may refuse it. */
   #openLater(node: string): void {
     const { clock } = this.#deps;
     clock.setTimer(after(clock.now(), reopenMs), () => this.#open(node));
@@ -185,7 +193,7 @@ export class PeerChannels {
       for (const channel of this.#written) this.#flush(channel.link.peer.name, channel);
       this.#written.clear();
       if (this.#detours.size === 0) return;
-      // The nodes take turns, because one of them may have no link either.
+      // Rotate the relay node, because it may have no link to the receiver either.
       const turn = Math.floor(this.#deps.clock.now() / detourTurnMs);
       const third = [...this.#channels.values()][turn % this.#channels.size];
       for (const { writer } of this.#detours.values()) this.#sendItem(third, writer.view());
@@ -206,7 +214,7 @@ interface ItemWriter {
   role: string | undefined;
 }
 
-/** Joins the parts of long items. */
+/** Reassembles the parts of long items. */
 class ItemParts {
   #joined: ByteWriter | undefined;
 
@@ -221,7 +229,7 @@ class ItemParts {
   }
 }
 
-/** The way to one node. */
+/** The outgoing channel to one node, with the item being written and the queue of items that wait for credit. */
 class Channel implements ItemWriter {
   readonly link: Link;
   readonly writer = new ByteWriter(1024);
@@ -235,13 +243,13 @@ class Channel implements ItemWriter {
     this.link = link;
   }
 
-  /** Ends the item that is being written. */
+  /** Finishes the item that is being written, and queues it. */
   cut(): void {
     this.add(this.writer.take());
     this.#reset();
   }
 
-  /** A long item goes in parts, because a link limits the size of a payload. */
+  /** Queues an item. A long one is split into parts, because a link limits the size of a payload. */
   add(item: Uint8Array): void {
     for (let start = 0; start < item.length; start += partBytes) {
       const part = item.length <= partBytes ? item : toPart(item, start);
@@ -250,7 +258,7 @@ class Channel implements ItemWriter {
     }
   }
 
-  /** Sends what the credit allows. Returns false if too much waits. */
+  /** Sends what the credit allows. Returns false if the queue exceeds `waitingBytesMax`. */
   send(): boolean {
     const { stream, writer } = this;
     if (stream === undefined) return true;
@@ -298,10 +306,10 @@ const partTag = 130;
 const lastPartTag = 131;
 const partBytes = 262_144;
 const detourTurnMs = 1000;
-/** Items that may be on their way to a node. */
+/** Max items in flight to a node. */
 const creditWindow = 32;
-/** An item of this size is sent as it is, and the next message begins another one. */
+/** Size at which an item is finished, so that the next message begins a new one. */
 const itemBytes = 65_536;
-/** Most bytes that wait for a slow node. */
+/** Max bytes queued for a slow node. */
 const waitingBytesMax = 64 * 1024 * 1024;
 const reopenMs = 250;

@@ -3,7 +3,10 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 /** The metrics of placement. */
 export const placementMetrics = {
   owned: declareGauge<'role'>('scalebus_placement_owned', 'Slots that this node owns'),
-  /** The failure of this node would lose their last changes. Another node may fail when this is 0 everywhere. */
+  /**
+   * The failure of this node would lose the last changes of these slots. Another node may fail when this is 0
+   * everywhere.
+   */
   incomplete: declareGauge<'role'>('scalebus_placement_incomplete', 'Owned slots without an in-sync follower'),
   moving: declareGauge<'role'>('scalebus_placement_moving', 'Owned slots that belong on another node'),
   partial: declareGauge<'role'>(

@@ -1,68 +1,74 @@
 /**
  * Rows of the table `placement`, which each node writes about itself.
  *
- *     node                      u8 version, u8 1 if it takes part in placement
- *     degraded                  empty; the row is there while the node is degraded. Earlier releases neither write nor read it
- *     sync                      varint milliseconds that its syncs take, if that is long. Earlier releases neither write nor read it
- *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
- *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled, 16 its store is full), u8 standing]
- *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
- *     successor NAME            empty; the node shuts down, and needs another one in the role. Earlier releases neither write nor read it
- *     methods NAME              varint hash of each of `PlacementRole.methods`. Earlier releases neither write nor read it
+ *     node              u8 version, u8 1 if it takes part in placement
+ *     degraded          empty; present while the node is degraded
+ *     sync              varint milliseconds that its fsyncs take; present if that is long
+ *     role NAME         u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict,
+ *                       [u8 1 if its disk fails], [stance: u8 flags, u8 standing]
+ *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 8 settled, 16 its store is full
+ *     owned PART NAME   for each of 256 slots from PART * 256 on: varint counter of its term, 0 if not owned
+ *     successor NAME    empty; the node is shutting down, and needs another node in the role
+ *     methods NAME      varint hash of each of `PlacementRole.methods`
+ *
+ * Earlier releases neither write nor read `degraded`, `sync`, `successor` and `methods`.
  */
 import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
 import { hashText } from '../../base/hash.js';
 import { type Standing, standings } from './machine/record-union.js';
 
-/** Says in hello that a node can take part in placement. */
+/** The capability with which a node announces in its hello that it can take part in placement. */
 export const placementCapability = 'placement';
 
 /** The row that says whether a node takes part. Every node of this release has it. */
 export const nodeRow = 'node';
-/** See `DegradedNodes`. */
+/** The row that is present while a node is degraded, see `DegradedNodes`. */
 export const degradedRow = 'degraded';
-/** See `DegradedNodes`. */
+/** The row with the duration of a node's slow fsyncs, see `DegradedNodes`. */
 export const syncRow = 'sync';
 /** Slots in one row of owned slots. */
 export const slotsPerRow = 256;
-/** Most slots of a role. */
+/** Max slots of a role. */
 export const slotsMax = 16_384;
-/** Their hashes must fit into one row. */
+/** Max methods listed for a role. Their hashes must fit into one row. */
 const listedMethodsMax = 3000;
 
 /**
- * `new`: it has just joined, and gets slots when it has served for a while. `settled`: it can own slots. `leaving`: it hands its slots over,
- * because it stops or its disk fails.
+ * The phase of a node in a role. `new`: it has just joined, and gets slots when it has served for a while. `settled`:
+ * it can own slots. `leaving`: it hands its slots over, because it is stopping or its disk is failing.
  */
 export type RolePhase = 'new' | 'settled' | 'leaving';
 
-/** What a node says about its part in a role. */
+/** The state that a node publishes about itself in a role. */
 export interface RoleRow {
   readonly slots: number;
   readonly copies: number;
-  /** The newest format of records that it reads. */
+  /** The newest record format that the node can read. */
   readonly format: number;
   readonly phase: RolePhase;
   readonly strict: boolean;
-  /** Its disk stores nothing now. */
+  /** True while the node's disk fails to store anything. */
   readonly isFailing?: boolean;
-  /** Missing on nodes of earlier releases, which keep two replicas and cannot change `strict`. */
+  /** Missing on nodes of earlier releases, which always use two replicas and cannot change `strict`. */
   readonly stance?: RoleStance;
 }
 
-/** What a node asks for, and where it stands. `RoleRow.strict` is the mode in force. */
+/**
+ * The extension of a `RoleRow`: the mode that the node requests, and its further status. `RoleRow.strict` is the mode
+ * in effect.
+ */
 export interface RoleStance {
   readonly wantsStrict: boolean;
-  /** See `RoleMode.isFirm`. */
+  /** True if the registry has listed replicas since the role became strict, see `RoleMode.isFirm`. */
   readonly isFirm: boolean;
-  /** It keeps replicas for the others, and owns no slot. */
+  /** The node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: true;
-  /** Its state store is full, so the slots that it holds should not grow. */
+  /** The node's state store is full, so the slots that it holds should not grow. */
   readonly isFull?: true;
   readonly standing: Standing;
 }
 
-/** A row about a role, by its key. `part` is set for a row of owned slots. */
+/** The parsed key of a row about a role. `part` is set for a row of owned slots. */
 export interface RoleKey {
   readonly role: string;
   readonly part: number | undefined;
@@ -83,7 +89,7 @@ export function roleKey(role: string): string {
   return `role ${role}`;
 }
 
-/** The key of the row that asks for a successor. */
+/** The key of the row with which a node requests a successor. */
 export function successorKey(role: string): string {
   return `successor ${role}`;
 }
@@ -98,14 +104,14 @@ export function methodsKey(role: string): string {
   return `methods ${role}`;
 }
 
-/** The value of that row. Calls of methods beyond `listedMethodsMax` do not wait for this node. */
+/** Encodes the `methods` row. Calls to methods beyond `listedMethodsMax` do not wait for this node. */
 export function writeMethods(methods: readonly string[]): Uint8Array {
   const writer = new ByteWriter(64);
   for (const method of methods.slice(0, listedMethodsMax)) writer.varint(hashText(method) >>> 0);
   return writer.view();
 }
 
-/** True if the value of that row has a method. */
+/** True if the value of a `methods` row lists a method. */
 export function listsMethod(value: Uint8Array | undefined, method: string): boolean {
   const reader = new ByteReader(value ?? emptyBytes);
   const hash = hashText(method) >>> 0;
@@ -127,7 +133,8 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.varint(slots);
   writer.u8(copies);
   writer.varint(format);
-  // An earlier release would wait for a settled node to take its slots. It gives none to a new one.
+  // Publish a settled replica-only node as new. An earlier release would wait for a settled node to take its slots, but
+  // gives none to a new one.
   const isHidden = stance?.isCopyOnly === true && phase === 'settled';
   writer.u8(phases.indexOf(isHidden ? 'new' : phase));
   writer.u8(strict ? 1 : 0);
@@ -164,7 +171,7 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   };
 }
 
-/** Says whether a role may have this number of slots: a power of two. */
+/** True if a role may have this number of slots: a power of two up to `slotsMax`. */
 export function areSlots(slots: number): boolean {
   return Number.isInteger(slots) && slots > 0 && slots <= slotsMax && (slots & (slots - 1)) === 0;
 }
@@ -176,7 +183,7 @@ export function writeCounters(counters: readonly number[]): Uint8Array {
   return writer.take();
 }
 
-/** Reads at most the counters of one row. What is missing or malformed counts as 0. */
+/** Decodes a row of owned slots into exactly `slotsPerRow` counters. A missing or malformed counter is 0. */
 export function readCounters(value: Uint8Array | undefined): readonly number[] {
   const counters: number[] = [];
   if (value !== undefined) {

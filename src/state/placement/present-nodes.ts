@@ -5,7 +5,6 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { nodeRow, placementCapability, takesPart } from './placement-rows.js';
 
-/** What `PresentNodes` reads. */
 export interface PresentNodesParts {
   readonly membership: Membership;
   readonly links: Links;
@@ -16,11 +15,13 @@ export interface PresentNodesParts {
 export class PresentNodes {
   readonly #parts: PresentNodesParts;
   readonly #epochs = new Map<string, number>();
-  /** Nodes of releases without placement. */
+  /** The epochs of members that run a release without placement, by name. */
   readonly #without = new Map<string, number>();
+  /** Since when no other node has been present. */
   #aloneSince: number | undefined;
-  /** Since when there are members whose tables are missing. */
+  /** Since when the table of at least one member has been missing. */
   #unknownSince: MonotonicMs | undefined;
+  /** Members of which this node does not know yet whether they take part. */
   #unknown: readonly NodeId[] = [];
 
   constructor(parts: PresentNodesParts) {
@@ -35,12 +36,15 @@ export class PresentNodes {
     return this.#epochs;
   }
 
-  /** The life of a node that is present; `undefined` if it is not. */
+  /** The epoch of a present node; `undefined` if it is not present. */
   epochOf(node: string): number | undefined {
     return this.#epochs.get(node);
   }
 
-  /** Looks at members and tables again. Returns the nodes that are gone, those of them that shut down gracefully, and whether anything changed. */
+  /**
+   * Recomputes the present nodes from the members and their tables. Returns the nodes that are gone, those of them that
+   * shut down gracefully, and whether anything changed.
+   */
   refresh(): { readonly gone: readonly string[]; readonly stopped: readonly string[]; readonly isChanged: boolean } {
     const { table } = this.#parts;
     const found = new Map<string, number>();
@@ -59,7 +63,7 @@ export class PresentNodes {
       this.#epochs.set(name, epoch);
       isChanged = true;
     }
-    // The last other node has just answered, so this one was not partitioned.
+    // The last other node has just announced its shutdown, so this one was not partitioned, and need not wait.
     if (found.size === 0 && gone.length > 0 && gone.length === stopped.length) {
       this.#aloneSince = Number.NEGATIVE_INFINITY;
     }
@@ -67,8 +71,8 @@ export class PresentNodes {
   }
 
   /**
-   * False while there is a member of which this node does not know whether it takes part, and for a second after it has last seen anybody: others
-   * may be there that it does not know yet.
+   * False while it is unknown whether some member takes part, and for a second after this node last saw any other,
+   * because there may be nodes that it does not know yet.
    */
   isReady(now: MonotonicMs): boolean {
     if (this.#epochs.size > 0) this.#aloneSince = undefined;
@@ -76,16 +80,20 @@ export class PresentNodes {
     if (this.#aloneSince !== undefined && now - this.#aloneSince < aloneMs) return false;
     if (this.#unknown.length > 0) this.#unknown = this.#unknown.filter((member) => !this.#isKnown(member));
     this.#unknownSince = this.#unknown.length === 0 ? undefined : (this.#unknownSince ?? now);
-    // If only the link to a member is missing, the other nodes name it in their answers.
+    // Stop waiting after `unknownMs`: if only the link to a member is missing, the other nodes name it in their
+    // responses.
     return this.#unknownSince === undefined || (this.#epochs.size > 0 && now - this.#unknownSince > unknownMs);
   }
 
-  /** This node takes part from now on. Others may begin at the same moment. */
+  /**
+   * Called when this node joins its first role. Restarts the wait for other nodes, which may be starting at the same
+   * moment.
+   */
   joined(now: MonotonicMs): void {
     if (this.#aloneSince !== undefined) this.#aloneSince = now;
   }
 
-  /** This node was paused. If it was waiting for others, the wait begins again. */
+  /** Called after a pause of the process. If the node was waiting for others, the wait restarts. */
   resumed(pausedAt: MonotonicMs, now: MonotonicMs): void {
     if (this.#aloneSince !== undefined && pausedAt - this.#aloneSince < aloneMs) this.#aloneSince = now;
   }
@@ -106,7 +114,7 @@ export class PresentNodes {
   }
 }
 
-/** How long a node that sees nobody waits before it counts itself alone. */
+/** How long a node that sees no other waits before it considers itself alone. */
 const aloneMs = 1000;
-/** Longest wait for the table of a member, if other nodes are there. */
+/** Max wait for the table of a member, if other nodes are present. */
 const unknownMs = 10_000;

@@ -10,7 +10,6 @@ import type { RegistryChange } from '../registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
 import { claimsPath, claimToText, textToClaim } from './claim-text.js';
 
-/** What the ledger of a role needs. */
 export interface RegistryLedgerDeps {
   readonly registry: Registry;
   readonly clock: Clock;
@@ -25,37 +24,60 @@ interface ClaimWrite {
 }
 
 /**
- * The claims of a strict role in the registry: one key for each slot, and one ephemeral key for each session. One watch shows both. A session's
- * key is older than its claims, so a claim without that key belongs to a session that has ended.
+ * Reads and writes the claims of a strict role in the registry. `RoleMode` creates a ledger when the role becomes
+ * strict, and the state machine uses it as its `StrictLedger`.
+ *
+ * Below the role's path are `slots/N` with the claim of each slot, an ephemeral `sessions/ID` for each node, `lost`
+ * with the nodes that the operator has declared lost, and `ended`, whose revision voids all older claims. One watch
+ * mirrors all of them in memory.
+ *
+ * The ledger is usable (`session` is defined) while it has the watch's snapshot and a valid session; `tick` reconnects.
+ * It ends with `close`, or with `isOver`.
+ *
+ * Invariants:
+ * - A session's key is written before its claims, so a claim without that key belongs to a session that has ended.
+ * - Each claim is written by compare-and-set on its own revision and that of `ended`, so a commit can be retried
+ *   safely.
  */
 export class RegistryLedger implements StrictLedger {
-  /** True when the role has ceased to be strict since this ledger began. It then has no session, and writes nothing. */
+  /**
+   * True when the role has ceased to be strict since this ledger was created. The ledger then has no session, and
+   * writes nothing.
+   */
   isOver = false;
   /** True once a claim has listed replicas. */
   hasReplicas = false;
   readonly #deps: RegistryLedgerDeps;
   readonly #path: string;
+  /** The newest known claim of each slot, by path. */
   readonly #entries = new Map<string, LedgerEntry>();
-  /** A new text would have to be hashed for each look-up. */
+  /** Cached path of each slot's key. A newly built string would have to be hashed for each lookup. */
   readonly #slotPaths: string[] = [];
+  /** The paths of the live sessions. */
   readonly #sessions = new Set<string>();
+  /** The paths of the claims that were deleted since the watch's snapshot. */
   readonly #deleted = new Set<string>();
-  /** The keys whose slots stop, because this release cannot read them. */
+  /** The keys that this release cannot decode. Their slots are unavailable. */
   readonly unreadable: Set<string> = new Set();
   readonly #wasPlain: boolean;
   readonly #startedAtMs: MonotonicMs;
+  /** Nodes that are declared lost for this role only. */
   #lost: readonly string[] = [];
+  /** Nodes that are declared lost for the whole cluster. */
   #lostEverywhere: ReadonlySet<string> = new Set();
   #unwatchLost: Unlisten | undefined;
   /** The revision at which the role last ceased to be strict. Older claims are void. */
   #endedAt = 0;
+  /** True once `endClaims` has sent its commit, unless that has failed. */
   #isEnding = false;
+  /** Claims that are committed together at the end of this turn. */
   #writes: ClaimWrite[] = [];
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #session: RegistrySession | undefined;
-  /** The last tick with a session. */
+  /** The time of the last tick with a valid session. */
   #validAt = Number.NEGATIVE_INFINITY;
   #hasSnapshot = false;
+  /** The earliest time of the next attempt to connect; infinite while one is running. */
   #connectAt = 0;
   #hasWarned = false;
   #isClosed = false;
@@ -101,7 +123,10 @@ export class RegistryLedger implements StrictLedger {
     });
   }
 
-  /** Makes all claims void, because they say nothing about the changes of a role that is not strict. `isOver` shows the result. */
+  /**
+   * Voids all claims, because they say nothing about the changes of a role that is not strict. `isOver` becomes true
+   * when the watch shows the write.
+   */
   endClaims(): void {
     if (this.#isEnding || this.session === undefined) return;
     this.#isEnding = true;
@@ -116,7 +141,7 @@ export class RegistryLedger implements StrictLedger {
     });
   }
 
-  /** Opens watch and session if they are missing. Called regularly. */
+  /** Opens the watch and the session if they are missing. Called at each tick. */
   tick(now: MonotonicMs): void {
     if (this.session !== undefined) this.#validAt = now;
     const isWatching = this.#watch?.closed === false && this.#unwatchLost !== undefined;
@@ -125,7 +150,10 @@ export class RegistryLedger implements StrictLedger {
     void this.#connect();
   }
 
-  /** This node owns nothing any more. The next owners need not wait for the end of its session. */
+  /**
+   * Called when this node owns nothing any more. Deletes its session key, so that the next owners need not wait for the
+   * session to expire.
+   */
   close(): void {
     const session = this.#session?.isValid === true ? this.#session.id : undefined;
     this.#isClosed = true;
@@ -203,7 +231,10 @@ export class RegistryLedger implements StrictLedger {
     this.#endedAt = revision;
   }
 
-  /** Of a void claim only the token counts, which must keep growing. */
+  /**
+   * Caches a claim, unless a newer one is known. Of a void claim only the term is retained, because tokens must keep
+   * growing.
+   */
   #keep(path: string, entry: LedgerEntry): void {
     if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
     const isVoid = entry.revision < this.#endedAt;
@@ -219,8 +250,8 @@ export class RegistryLedger implements StrictLedger {
   }
 
   /**
-   * One conflict refuses the whole commit. Conflicts come when the registry is slow, so it must not get a commit for each claim now. The watch
-   * has shown most of them by this time, and halving finds the others.
+   * Retries a batch that a conflict has rejected as a whole. Conflicts occur when the registry is slow, so one commit
+   * for each claim would make that worse. The watch has revealed most conflicts by now, and bisection finds the others.
    */
   async #commitParts(batch: readonly ClaimWrite[]): Promise<void> {
     const isOvertaken = ({ slot, ifRevision }: ClaimWrite): boolean => (this.entryOf(slot)?.revision ?? 0) > ifRevision;
@@ -240,8 +271,9 @@ export class RegistryLedger implements StrictLedger {
   }
 
   /**
-   * Repeats a commit until it has an answer. Its conditions let it count only once. It outlasts its session for a while, because an owner can
-   * renew only a claim whose revision it knows.
+   * Retries a commit until it gets a response, and returns its revision if it was applied. Its conditions make it apply
+   * at most once. Retries go on for a while after the session has ended, because an owner can renew only a claim whose
+   * revision it knows.
    */
   async #send(batch: readonly ClaimWrite[]): Promise<number | undefined> {
     const { registry, clock } = this.#deps;
@@ -268,8 +300,9 @@ export class RegistryLedger implements StrictLedger {
   }
 
   /**
-   * The revision of an attempt that counted although its answer did not come. Without it a slow registry would cost each slot its owner, and get
-   * more writes for that. One key tells it, because a commit counts as a whole.
+   * The revision of an earlier attempt that was applied although its response was lost. Without this check, a slow
+   * registry would cost each slot its owner, and get more writes as a result. Reading one key is enough, because a
+   * commit is atomic.
    */
   async #findCommitted([first]: readonly ClaimWrite[]): Promise<number | undefined> {
     if (first === undefined) return undefined;
@@ -302,7 +335,7 @@ export class RegistryLedger implements StrictLedger {
   }
 }
 
-/** A commit may write a key only once. */
+/** Splits the writes into commits of at most `batchMax`. A commit may write a key only once. */
 function toBatches(writes: readonly ClaimWrite[]): readonly (readonly ClaimWrite[])[] {
   const batches: ClaimWrite[][] = [];
   for (const write of writes) {
@@ -314,6 +347,6 @@ function toBatches(writes: readonly ClaimWrite[]): readonly (readonly ClaimWrite
   return batches;
 }
 
-/** External registries limit the operations of one commit. */
+/** Max claims in one commit, because external registries limit its operations. */
 const batchMax = 63;
 const retryMs = 250;

@@ -5,7 +5,10 @@ import { AnswersChange, answersKey, AnswerSweep } from './answer-memory.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import type { SlotChanges } from './slot-changes.js';
 
-/** Calls that may be sent again: each of them runs once at a time, and a call that has changed its record does not run again. */
+/**
+ * Deduplicates repeatable calls on the owner: a call never runs twice concurrently, and one that has changed its record
+ * does not run again.
+ */
 export class RepeatedCalls {
   readonly sweep: AnswerSweep;
   readonly #clock: Clock;
@@ -20,7 +23,7 @@ export class RepeatedCalls {
     this.#changes = changes;
   }
 
-  /** Returns the call that must run now; `undefined` if the same one runs already, or has its answer. */
+  /** Returns the call that must run now; `undefined` if the same call is already running, or has a stored response. */
   begin(slot: number, id: CallId, call: ArrivedCall): ArrivedCall | undefined {
     const name = `${id.caller} ${id.number}`;
     const running = this.#running.get(name);
@@ -34,7 +37,7 @@ export class RepeatedCalls {
       this.#running.set(name, joined);
       return joined;
     }
-    // The first run may not be confirmed yet. If the slot is lost before, the caller asks the next owner.
+    // The first run may not be confirmed yet. If the slot is lost before it is, the caller retries at the next owner.
     this.#changes.whenConfirmed(slot, (copies) => {
       if (copies === undefined) call.moved(undefined);
       else call.answer(answer);
@@ -42,7 +45,7 @@ export class RepeatedCalls {
     return undefined;
   }
 
-  /** Keeps the answer of a call together with its change. */
+  /** Stores the response of a call together with its change. */
   keep(slot: number, call: ArrivedCall, answer: Uint8Array): void {
     const { id } = call;
     if (id === undefined) return;
@@ -60,7 +63,7 @@ export class RepeatedCalls {
   }
 }
 
-/** One run for all callers of the same call. */
+/** One run of a call that is shared by all of its attempts. Each attempt that is still waiting gets the result. */
 class JoinedCall implements ArrivedCall {
   readonly callers: ArrivedCall[];
   readonly #first: ArrivedCall;

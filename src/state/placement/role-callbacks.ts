@@ -4,13 +4,13 @@ import type { PlacementRole, RecordSide } from './api.js';
 import { mergeAnswers, ownKeyMark } from './answer-memory.js';
 import { checkValue } from './slot-changes.js';
 
-/** Calls the functions of a module. An error in them is logged, and never reaches the state machine. */
+/** Calls the callbacks of a module. An error in them is logged, and never reaches the state machine. */
 export class RoleCallbacks {
   role: PlacementRole;
   readonly #logger: Logger;
   readonly #dropped: () => void;
 
-  /** `dropped` is called for each record of which a merge gave up changes. */
+  /** `dropped` is called for each record of which a merge discarded changes. */
   constructor(role: PlacementRole, logger: Logger, dropped: () => void) {
     this.#dropped = dropped;
     this.role = role;
