@@ -3,7 +3,9 @@ import type { RoleInfo } from './api.js';
 import { claimsPath } from './claim-text.js';
 import type { RoleContext } from './machine/role-context.js';
 
-/** Tells the operator when keys of a role have stopped or changes were given up. */
+/**
+ * Raises and clears the health warnings of one role: keys that are unavailable, data at risk, and discarded changes.
+ */
 export class RoleConcerns {
   readonly #role: string;
   readonly #subject: string;
@@ -22,7 +24,7 @@ export class RoleConcerns {
     this.#concerns = concerns;
   }
 
-  /** A merge kept one side of a record, and gave up another. */
+  /** Reports that a merge discarded one side of a record. */
   dropped(): void {
     this.#dropped += 1;
     this.#concerns.raise({
@@ -34,12 +36,14 @@ export class RoleConcerns {
     });
   }
 
-  /** No node that is here has the records of a strict slot. */
+  /** Notes that no present node has the records of a strict slot. The next `check` raises the warning. */
   stopped(): void {
     this.#areStopped = true;
   }
 
-  /** See `RoleEffects.gaveUp`. */
+  /**
+   * Reports that a strict slot continues without replicas that are declared lost, and that may have had more changes.
+   */
   gaveUp(nodes: readonly string[]): void {
     this.#concerns.raise({
       kind: 'lost',
@@ -49,7 +53,7 @@ export class RoleConcerns {
     });
   }
 
-  /** The slots that have stopped, and the nodes that they wait for. */
+  /** The number of unavailable strict slots, and the nodes that they are waiting for. */
   findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
     if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
@@ -59,7 +63,7 @@ export class RoleConcerns {
     return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
   }
 
-  /** Called regularly. */
+  /** Updates the warnings about unavailable slots and a missing second node. Called regularly. */
   check(context: RoleContext): void {
     const { ranking, settings, self, now, outsidersAhead } = context;
     const { slots, nodes } = this.findWaiting(context);
@@ -80,7 +84,7 @@ export class RoleConcerns {
     }
   }
 
-  /** This node served keys while the others were strict, and they drop what it changed. */
+  /** Reports that this node served keys while the role was strict on other nodes, which discard its changes. */
   overruled(): void {
     this.#concerns.raise({
       kind: 'lost',
@@ -91,7 +95,7 @@ export class RoleConcerns {
     });
   }
 
-  /** Says whether the disk of this node stores nothing. */
+  /** Raises or clears the warning that this node's disk fails to store anything. */
   setDiskFailing(isFailing: boolean): void {
     if (isFailing) {
       this.#clearDisk ??= this.#concerns.raise({
@@ -108,7 +112,10 @@ export class RoleConcerns {
     this.#clearDisk = undefined;
   }
 
-  /** Called regularly, with `RoleView.misfits` and `RegistryLedger.unreadable`. */
+  /**
+   * Warns about nodes that define the role differently (`RoleView.misfits`), and about claims that this release cannot
+   * read (`RegistryLedger.unreadable`). Called regularly.
+   */
   checkVersions(misfits: readonly string[], [unreadable]: readonly string[]): void {
     const raise = (message: string, remedy: string): void => {
       this.#clearVersions = this.#concerns.raise({
@@ -131,7 +138,7 @@ export class RoleConcerns {
     } else this.#clearVersions?.();
   }
 
-  /** The role is left. A loss stays on the list. */
+  /** Clears the warnings when this node leaves the role. Warnings about lost data remain. */
   end(): void {
     this.#clearStopped?.();
     this.#clearDisk?.();
@@ -139,7 +146,7 @@ export class RoleConcerns {
     this.#clearVersions?.();
   }
 
-  /** The option `copies` promises two disks, so a role that goes on with one must say so. */
+  /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
   #setOneDisk(hasOneDisk: boolean): void {
     if (hasOneDisk) {
       this.#clearOneDisk ??= this.#concerns.raise({
@@ -196,4 +203,5 @@ function describeStarting(nodes: readonly string[]): string {
   );
 }
 
+/** How long this node must be the only one of the role before that causes a warning. */
 const aloneMs = 10_000;

@@ -3,29 +3,37 @@ import type { RoleRow } from './placement-rows.js';
 import { RegistryLedger, type RegistryLedgerDeps } from './registry-ledger.js';
 import type { RoleView } from './role-view.js';
 
-/** What the mode of a role depends on. */
 export interface RoleModeParts {
   readonly view: RoleView;
-  /** What the definition on this node asks for. */
+  /** Whether the role's definition on this node requests strict mode. */
   readonly wantsStrict: () => boolean;
-  /** The data folder says that the role was strict. */
+  /** True if the data directory records that the role was strict. */
   readonly wasStrict: boolean;
   readonly ledgerDeps: () => RegistryLedgerDeps;
 }
 
 /**
- * Decides whether a role is strict on this node. A role keeps its mode until all of its nodes ask for the other one, so a definition can change
- * node by node. If nodes in different modes meet, strict records are never given to the weaker mode.
+ * Decides whether a role is strict on this node. A role keeps its mode until all of its nodes request the other one, so
+ * a definition can change node by node. If nodes in different modes meet, strict records are never handed to the
+ * non-strict mode.
  */
 export class RoleMode {
   /** Set while the role is strict. */
   ledger: RegistryLedger | undefined;
-  /** The registry has listed replicas since the role became strict. */
+  /**
+   * True if the registry has listed replicas since the role became strict. From then on, only a write to the registry
+   * ends strict mode.
+   */
   isFirm: boolean;
   readonly #parts: RoleModeParts;
-  /** The registry has told this node that the role is not strict any more. Other nodes may hear it later. */
+  /**
+   * True if the registry has notified this node that the role is no longer strict. Other nodes may learn that later.
+   */
   #hasEnded = false;
-  /** When each node was last seen that keeps the mode from changing. It may only be restarting. */
+  /**
+   * The nodes that request the current mode, and so block a change, with the time they were last seen. A node that is
+   * gone still counts for `objectionMs`, because it may only be restarting.
+   */
   readonly #objectors = new Map<string, MonotonicMs>();
 
   constructor(parts: RoleModeParts) {
@@ -35,18 +43,21 @@ export class RoleMode {
     if (isStrict) this.#open();
   }
 
-  /** True while another node has the other mode. No slot gets a new owner then. */
+  /** True while another node is in the other mode. No slot gets a new owner then. */
   get isMixed(): boolean {
     for (const { strict } of this.#parts.view.nodes.values()) if (strict !== (this.ledger !== undefined)) return true;
     return false;
   }
 
-  /** True if other nodes have strict records already, so that those of this node are not merged. */
+  /** True if other nodes already have strict records, so that this node's records are discarded instead of merged. */
   get isOverruled(): boolean {
     return this.#mustBeStrict;
   }
 
-  /** Called regularly. `areAllHere`: no node that may have records is away. Returns true if `ledger` has changed. */
+  /**
+   * Changes the mode if the nodes agree, and returns true if `ledger` has changed. Called regularly. `areAllHere` is
+   * true if no node that may have records is absent.
+   */
   tick(areAllHere: boolean, now: MonotonicMs): boolean {
     const { ledger } = this;
     const isAgreed = this.#noteObjectors(now);
@@ -70,7 +81,7 @@ export class RoleMode {
     else if (mayBegin || (isAgreed && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
   }
 
-  /** Returns true if all nodes that are here ask for the other mode. */
+  /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
   #noteObjectors(now: MonotonicMs): boolean {
     const { view, wantsStrict } = this.#parts;
     const isStrict = this.ledger !== undefined;
@@ -95,12 +106,15 @@ export class RoleMode {
     return [...nodes.values(), ...misfits.values()].filter((row) => row !== undefined);
   }
 
-  /** Another node is not strict, and does not want to be. */
+  /** True if another node neither is strict nor requests it. */
   get #isOpposed(): boolean {
     return this.#rows.some((row) => !row.strict && !wishOf(row));
   }
 
-  /** Another node keeps strict records. A node of an earlier release cannot change its mode. */
+  /**
+   * True if another node holds strict records, so that this node must be strict too. False while a non-strict node runs
+   * an earlier release, which cannot change its mode.
+   */
   get #mustBeStrict(): boolean {
     const rows = this.#rows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;

@@ -3,35 +3,45 @@ import type { Logger } from '../../base/logger.js';
 import type { SlotEnd } from './folder-contract.js';
 import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
 
-/** The data folders of the other members. */
+/** Queries the data directories of the other members. */
 export interface MemberFolders {
-  /** The living members that may have one. */
+  /** The live members that may have a data directory. */
   members(): readonly string[];
+  /** Fetches the newest change of each slot of a role from a member's data directory. */
   ends(node: string, role: string): Promise<readonly SlotEnd[]>;
 }
 
-/** What `RoleOutsiders` needs. */
 export interface RoleOutsidersDeps {
   readonly role: string;
   readonly folders: MemberFolders;
   readonly logger: Logger;
-  /** False for a member that answers as a node of the role, or whose records are given up. */
+  /** False for a member that responds as a node of the role, or that is declared lost. */
   readonly isOutside: (node: string) => boolean;
 }
 
+/** The state of the query to one member. `ends` is its response. */
 interface Inquiry {
   readonly sinceMs: number;
   askAtMs: number;
   ends: readonly SlotEnd[] | undefined;
 }
 
-/** After this time the operator is told which member does not answer. The slots wait on. */
+/**
+ * How long takeovers are postponed for a member that does not respond. After that the operator gets a warning that
+ * names it, and the slots keep waiting.
+ */
 const patienceMs = 10_000;
 const askAgainMs = 200;
-/** Between two looks that are further apart, a member may have joined the role and left it again. */
+/**
+ * Cached responses are dropped after this time without a refresh, because a member may have joined the role and left it
+ * again meanwhile.
+ */
 const answerMs = 5000;
 
-/** Asks the outsiders of a role, only while a slot needs their answers. */
+/**
+ * Queries the outsiders of a role (members with a data directory that have not joined it) for the newest change of each
+ * slot. It does so lazily, only while a slot needs their responses.
+ */
 export class RoleOutsiders implements Outsiders {
   readonly #deps: RoleOutsidersDeps;
   #inquiries: ReadonlyMap<string, Inquiry> = new Map();

@@ -9,26 +9,32 @@ import type { RoleView } from './role-view.js';
 
 /** Decides when a node that joined a role is given slots, and which nodes it must wait for after a restart. */
 export class RolePhases {
-  /** See `PlacedRole.missingNodes`. */
+  /**
+   * The nodes recorded in the data directory that have not returned after a restart of all nodes. See
+   * `PlacedRole.missingNodes`.
+   */
   missingNodes: readonly string[] = [];
   readonly #context: RoleContext;
   readonly #view: RoleView;
   readonly #logger: Logger;
   readonly #joinedAt: MonotonicMs;
-  /** No node served the role when this one joined. */
+  /** True if no other node was settled when this one joined. Cleared once this node is settled. */
   #isFirst: boolean;
+  /** The other nodes that may have records: those in the data directory, and those seen since. */
   readonly #members: Set<string>;
   readonly #storedCount: number;
-  /** Since when this node could own slots. */
+  /** Since when this node has been able to own slots. */
   #servingSince: MonotonicMs | undefined;
-  /** It shows itself as new only because its session has ended. */
+  /** True if this node was settled, and shows itself as new only because its registry session has ended. */
   #wasSettled = false;
-  /** When this node last stood by with a failing disk, and how long it stays away after that. */
+  /** When this node's disk was last seen failing while it stood by. */
   #failedAt = Number.NEGATIVE_INFINITY;
+  /** How long the node keeps standing by after its disk has recovered. */
   #pauseMs = 0;
+  /** Number of disk failures in close succession, for the backoff. */
   #pauses = 0;
 
-  /** `members` are the nodes that the data folder names. */
+  /** `members` are the other nodes that the data directory records for the role. */
   constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
     this.#context = context;
     this.#view = view;
@@ -41,8 +47,11 @@ export class RolePhases {
   }
 
   /**
-   * A new node gets slots when it has served for a while, so that a node which fails at once moves nothing. The first nodes need not wait.
-   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and keeps replicas only if no other node can.
+   * Returns the next phase of this node. A new node gets slots only when it has served for a while, so that one which
+   * fails right away moves nothing. The first nodes need not wait.
+   *
+   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and holds
+   * replicas only if no other node can.
    */
   next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;
@@ -61,21 +70,25 @@ export class RolePhases {
 
   #nextOfNew(now: MonotonicMs): RolePhase {
     const { limits, sessionGap } = this.#context;
-    // Otherwise it would hand the slots that it has kept to the first node that got a session.
+    // Settle immediately, or the node would hand the slots that it has retained to the first node that got a session.
     if (this.#wasSettled && sessionGap.keepsSlots(now)) return 'settled';
     this.#wasSettled = false;
     this.#servingSince ??= now;
     return !this.#isFirst && this.#areOthersSettled && now - this.#servingSince < limits.settledMs ? 'new' : 'settled';
   }
 
-  /** The phase of a node whose disk fails or works again. It stands by only while enough other nodes can store the records. */
+  /**
+   * Returns the next phase of a node whose disk is failing or has recovered. It stands by (`leaving`) only while enough
+   * other nodes can store the records.
+   */
   nextByDisk(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
     if (!isFailing && phase !== 'leaving') return phase;
     const able = [...this.#view.nodes.values()].filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
     if (able.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
     if (!isFailing) return now - this.#failedAt < this.#pauseMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
-      // A disk that is nearly full fails again when the slots return, and each round fails the changes that wait.
+      // Back off, because a nearly full disk fails again when the slots return, and each round fails the pending
+      // changes.
       const isAgain = now - this.#failedAt < 2 * backoff.backoffMaxMs;
       this.#pauseMs = isAgain ? retryDelayMs(backoff, this.#pauses) : 0;
       this.#pauses = isAgain ? this.#pauses + 1 : 0;
@@ -85,7 +98,10 @@ export class RolePhases {
     return 'leaving';
   }
 
-  /** The nodes to wait for after a restart. A node that is gone stays among them until the others have replaced it. */
+  /**
+   * Updates and returns the nodes to wait for after a restart. A node that is gone stays among them until the others
+   * have replaced it.
+   */
   members(phase: RolePhase): readonly string[] {
     const { nodes } = this.#view;
     for (const node of nodes.keys()) this.#members.add(node);
@@ -96,14 +112,14 @@ export class RolePhases {
     return [...this.#members];
   }
 
-  /** True if no node is away that may have records, unless it is declared lost. */
+  /** True if every node that may have records is present or declared lost. */
   get areAllHere(): boolean {
     const { ledger, isRestoring, view } = this.#context;
     if (isRestoring || !view.isReady) return false;
     return [...this.#members].every((node) => this.#view.nodes.has(node) || ledger?.isLost(node) === true);
   }
 
-  /** True if each slot has an owner, and those of this node have their replicas. */
+  /** True if each slot has an owner, and this node's slots have their followers. */
   get isReady(): boolean {
     const context = this.#context;
     return context.slots.every(({ index, ownership }) =>
@@ -111,7 +127,10 @@ export class RolePhases {
     );
   }
 
-  /** Without any change here the role is new, and nodes that came and went have left nothing. */
+  /**
+   * The known nodes of the role that are absent. Empty if this node has no change of any slot: the role is then new,
+   * and nodes that came and went have left no records.
+   */
   #findAbsent(): readonly string[] {
     const absent = [...this.#members].filter((node) => !this.#view.nodes.has(node));
     const { slots } = this.#context;
@@ -122,9 +141,10 @@ export class RolePhases {
     return [...this.#view.nodes.values()].some(({ phase }) => phase === 'settled');
   }
 
+  /** True if the present nodes have replaced the absent ones, so that those can be forgotten. */
   get #isWhole(): boolean {
     const { slots, missesMembers } = this.#context;
-    // Nodes that did not come after a restart are not awaited a second time.
+    // Nodes that did not return after a restart are not awaited a second time.
     return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
   }
 
@@ -137,9 +157,10 @@ export class RolePhases {
       const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(text, { role: this.#view.name, missing });
     }
-    // A cluster that has kept running has owners. Others may be settled only because they have stopped waiting first.
+    // A cluster that has kept running has owners. Settled nodes do not prove that: they may just have stopped waiting
+    // first.
     const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
-    // Nodes may come back with new names, so their number says whether all are there.
+    // Nodes may return under new names, so their number decides whether all are present.
     if (isRestart && this.#view.nodes.size < this.#storedCount) this.missingNodes = missing;
     context.isRestoring = false;
   }

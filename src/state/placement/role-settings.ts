@@ -3,7 +3,10 @@ import type { PlacementRole } from './api.js';
 import type { RoleSettings } from './machine/role-context.js';
 import type { RoleView } from './role-view.js';
 
-/** How a role is kept now: by its definition, the option `copies` of the node, the mode in force and the releases of its nodes. */
+/**
+ * The replication settings in effect for a role. They follow from its definition, the node's option `copies`, the
+ * current mode, and the releases of the role's nodes.
+ */
 export function chooseSettings(
   definition: PlacementRole,
   nodeCopies: Copies | undefined,
@@ -12,7 +15,8 @@ export function chooseSettings(
   const { copies: wanted = nodeCopies ?? 2, lease = true, stored = true } = definition;
   const needsTwoHosts = nodeCopies !== undefined && stored && wanted > 1;
   const { confirmAlone = !needsTwoHosts } = definition;
-  // An owner of an earlier release would dismiss the third replica at each handover.
+  // Use three replicas only if no node runs an earlier release, whose owners would dismiss the third replica at each
+  // handover. A strict role needs at least two.
   const isTwo = wanted === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
   return { copies: isTwo ? 2 : wanted, lease: lease && !strict, confirmAlone: confirmAlone && !strict, needsTwoHosts };
 }

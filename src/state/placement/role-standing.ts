@@ -2,29 +2,40 @@ import type { MonotonicMs } from '../../base/clock.js';
 import type { Standing } from './machine/record-union.js';
 import type { RoleRow } from './placement-rows.js';
 
-/** Finds out whether this node is with most nodes of its role. The result outlasts a partition, so that the merge afterwards can use it. */
+/**
+ * Determines whether this node is on the majority side of its role. The result outlasts a partition, so that the merge
+ * afterwards can use it.
+ */
 export class RoleStanding {
   #standing: Standing = 'unknown';
-  /** The nodes of the role, those that have failed included. Names do not count, because a node may return under another one. */
+  /**
+   * The number of nodes of the role, including failed ones. It is a count and not a set of names, because a node may
+   * return under another name.
+   */
   #size: number;
+  /** The nodes that were leaving at the last update. When they are gone, they no longer count in `#size`. */
   #leaving: readonly string[] = [];
   #withMostSince: MonotonicMs | undefined;
   #updatedAt: MonotonicMs | undefined;
+  /** True if this node has ever known another node of the role. */
   #hasMet: boolean;
 
-  /** `members` is the number of other nodes that the data folder names. */
+  /** `members` is the number of other nodes that the data directory records. */
   constructor(members: number) {
     this.#size = members + 1;
     this.#hasMet = members > 0;
   }
 
-  /** Called regularly with the other nodes. `mayOwn` says whether this node serves slots. */
+  /**
+   * Updates and returns the standing. Called regularly with the other nodes; `mayOwn` says whether this node serves
+   * slots.
+   */
   update(nodes: ReadonlyMap<string, RoleRow>, mayOwn: boolean, now: MonotonicMs): Standing {
     const seen = nodes.size + 1;
     this.#size = Math.max(seen, this.#size - this.#leaving.filter((node) => !nodes.has(node)).length);
     this.#leaving = [...nodes].filter(([, { phase }]) => phase === 'leaving').map(([node]) => node);
     this.#hasMet ||= seen > 1;
-    // The others may have gone on without a paused node.
+    // The others may have continued without this node while it was paused.
     const wasPaused = now - (this.#updatedAt ?? now) > pauseMs;
     this.#updatedAt = now;
     if (wasPaused && this.#standing === 'majority') this.#standing = 'unknown';
@@ -37,5 +48,7 @@ export class RoleStanding {
   }
 }
 
+/** How long a node must see a majority before its standing is `majority`. */
 const steadyMs = 10_000;
+/** A longer gap between two updates counts as a pause of the process. */
 const pauseMs = 2000;

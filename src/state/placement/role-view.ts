@@ -4,16 +4,22 @@ import { Ranking } from './machine/ranking.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.js';
 
-/** What the tables of the other nodes say about one role. */
+/**
+ * This node's view of one role, built from the other nodes' rows in the placement table: who has joined, and who owns
+ * which slot.
+ */
 export class RoleView {
   readonly name: string;
   readonly slots: number;
   readonly directory: OwnerDirectory;
   /** The other nodes that have joined the role with the same number of slots. */
   readonly nodes: Map<string, RoleRow> = new Map();
-  /** Nodes that define the role in another way. They joined at the same moment as this one, or in a partition. Those that differ only in `strict` have their row. */
+  /**
+   * Nodes whose definition of the role is incompatible. They joined at the same moment as this one, or in a partition.
+   * The value is the node's row if it differs only in `strict`.
+   */
   readonly misfits: Map<string, RoleRow | undefined> = new Map();
-  /** The mode in force; known once this node has joined. */
+  /** The mode in effect on this node; `undefined` until it has joined. */
   strict: boolean | undefined;
 
   constructor(name: string, slots: number) {
@@ -22,7 +28,7 @@ export class RoleView {
     this.directory = new OwnerDirectory(slots);
   }
 
-  /** Sets the mode of this node. It decides which nodes of earlier releases fit. */
+  /** Sets the mode of this node, which decides which nodes of earlier releases are compatible. */
   setStrict(strict: boolean, table: SharedTable): void {
     this.strict = strict;
     for (const node of table.nodes()) {
@@ -30,7 +36,7 @@ export class RoleView {
     }
   }
 
-  /** Takes all rows of a node. */
+  /** Loads all of a node's rows for this role. */
   load(node: NodeId, table: SharedTable): void {
     const rows = table.rowsOf(node);
     this.setNode(node.name, rows.get(roleKey(this.name)));

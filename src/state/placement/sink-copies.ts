@@ -5,41 +5,46 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SinkDirectory, SinkRole } from '../sinks/api.js';
 import type { PlacedRole } from './api.js';
 
-/** What `SinkCopies` needs. */
 export interface SinkCopiesDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly sinks: SinkDirectory;
   readonly placement: {
-    /** Joins a role only to keep replicas, or changes what it asks for. Returns false while this node runs, leaves or erases the role. */
+    /**
+     * Joins a role only to hold replicas, or updates its definition. Returns false while this node runs, leaves or
+     * erases the role.
+     */
     keepCopies(role: SinkRole): boolean;
     findCopyOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
   readonly isStored: (role: string) => boolean;
 }
 
-/** With this many nodes of its own, a rule goes on with two disks when one of them fails. */
+/** A rule that runs on this many nodes needs no outside replicas: it still has two disks when one node fails. */
 const enoughNodes = 3;
 const lookMs = 100;
+/** How long a deleted sink may still be listed. */
 const unlistMs = 5000;
 
 /**
- * Keeps replicas of the roles of rules that run on too few nodes, so that their receipts mean two disks. The replicas stay when such a rule is not
- * listed any more, because its only node may have been declared lost. They go when it is deleted.
+ * Makes this node hold replicas for rules that run on too few other nodes, so that their acknowledgements stand for two
+ * disks. The replicas stay when such a rule is no longer listed, because its only node may have been declared lost.
+ * They are erased when the rule is deleted.
  */
 export class SinkCopies {
   readonly #deps: SinkCopiesDeps;
-  /** The names of the roles that this node keeps, by the id of their sink. */
+  /** The names of the roles that this node replicates, by the id of their sink. */
   readonly #kept = new Map<string, readonly string[]>();
-  /** Deleted sinks that the list still shows, with the time after which they count as new ones. */
+  /** Deleted sinks that are still listed, with the time after which they count as new ones. */
   readonly #deleted = new Map<string, number>();
   /** Sinks with a role that this node could not join yet. */
   readonly #due = new Set<string>();
-  /** What each role was last joined with. */
+  /** The definition with which each role was last joined. */
   readonly #joined = new Map<string, SinkRole>();
   readonly #unlisten: Unlisten;
   #cancelLook: CancelTimer | undefined;
+  /** True if the next check must cover all listed sinks, and not only those in `#due`. */
   #isChanged = true;
 
   constructor(deps: SinkCopiesDeps) {
@@ -53,7 +58,10 @@ export class SinkCopies {
     this.#cancelLook?.();
   }
 
-  /** A rule of the same name may begin at once, and must not find the old state. */
+  /**
+   * Handles a change of the list of sinks. A deleted sink's replicas are erased immediately, because a new rule of the
+   * same name must not find the old state.
+   */
   #changed(deletedId: string | undefined): void {
     const { sinks, clock } = this.#deps;
     this.#isChanged = true;
@@ -88,7 +96,7 @@ export class SinkCopies {
     if (roles.length === 0) return;
     const nodes = sinks.nodesOf(id);
     if (nodes.includes(self)) return;
-    // A node that has been a replica may be the only one that is left.
+    // A node that has been a replica stays one, because it may be the only one that is left.
     if (nodes.length >= enoughNodes && !this.#kept.has(id) && !names.some(isStored)) return;
     this.#kept.set(id, names);
     for (const role of roles) this.#join(id, role);
@@ -98,7 +106,8 @@ export class SinkCopies {
     const { placement, logger } = this.#deps;
     const { name, slots, strict } = role;
     const known = placement.findCopyOnly(name) && this.#joined.get(name);
-    // Each change of the list comes here for each rule, and a new definition makes the role look at all its slots.
+    // Skip an unchanged role: each change of the list gets here for every rule, and a new definition makes the role
+    // scan all its slots.
     if (known?.slots === slots && known.strict === strict) return;
     try {
       if (placement.keepCopies(role)) this.#joined.set(name, role);

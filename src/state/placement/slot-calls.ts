@@ -9,7 +9,6 @@ import type { ArrivedCall } from './arrived-call.js';
 import { RepeatedCalls } from './repeated-calls.js';
 import type { SlotChanges } from './slot-changes.js';
 
-/** What the calls of a role need. */
 export interface SlotCallsParts {
   readonly role: () => PlacementRole;
   readonly machine: RoleMachine;
@@ -17,19 +16,40 @@ export interface SlotCallsParts {
   readonly clock: Clock;
 }
 
-/** Calls to keys of one role on this node: runs them if it owns the slot, and holds them back while the slot moves. */
+/**
+ * Runs the calls that arrive at this node for the keys of one role. `HostedRole` passes them in, along with the state
+ * machine's effects `drain`, `flush` and `resume`.
+ *
+ * A call runs if this node is serving its slot. It is held back if the node will serve the slot soon, or is draining it
+ * for a handover. Otherwise it is redirected to the owner. A draining slot is reported as drained once none of its
+ * calls is running. Large held calls are released over several turns, so that they do not block the event loop.
+ *
+ * Invariants:
+ * - The calls of a slot start in the order of their arrival.
+ * - A response waits until everything that it could reveal is confirmed, and so does an error of a handler that has
+ *   run.
+ * - The result of a call is applied only in the term in which the call started.
+ */
 export class SlotCalls {
   readonly #parts: SlotCallsParts;
+  /** The number of asynchronous handler calls in progress, by slot. */
   readonly #running: Uint32Array;
+  /** The calls that are held back, by slot, in the order of their arrival. */
   readonly #held = new Map<number, ArrivedCall[]>();
-  /** For each slot that drains: since when, and after how long its held calls may run. */
+  /** For each draining slot: when the drain began, and how long after that its held calls are let through. */
   readonly #draining = new Map<number, { readonly since: MonotonicMs; patienceMs: number }>();
-  /** For each slot that drains and whose calls all wait in the module: what lets them begin. */
+  /**
+   * For each draining slot whose running calls are all waiting in the module's own queue: the callback that resumes
+   * them.
+   */
   readonly #heldInModule = new Map<number, () => void>();
   readonly #repeated: RepeatedCalls;
-  /** Slots whose held calls only wait for a later turn. */
+  /** Slots whose held calls are only waiting for a later turn of the event loop. */
   readonly #postponed = new Set<number>();
-  /** The size of the large held calls that have run in this turn, less that of the calls that have come behind them. */
+  /**
+   * Budget of this turn for large held calls: the bytes of those that have run, minus the bytes of the calls that were
+   * queued behind them.
+   */
   readonly #releasedBytes: TurnBudget;
 
   constructor(parts: SlotCallsParts) {
@@ -54,7 +74,7 @@ export class SlotCalls {
     else call.moved(this.#parts.machine.findOwner(slot));
   }
 
-  /** Looks again at the calls that are held back for a slot. */
+  /** Runs, redirects or keeps holding the calls that are held back for a slot. */
   check(slot: number): void {
     const held = this.#held.get(slot);
     if (held === undefined) return;
@@ -73,12 +93,18 @@ export class SlotCalls {
     return this.#postponed.has(slot);
   }
 
-  /** All slots of a role can begin to serve in one turn, and their calls have collected for a long time. */
+  /**
+   * True if a held call fits into this turn's budget. All slots of a role can start serving in one turn, with calls
+   * that have accumulated for a long time.
+   */
   #takeTurn({ body }: ArrivedCall): boolean {
     return body.length < largeCallBytes || this.#releasedBytes.take(body.length);
   }
 
-  /** Earlier calls of the same size run in its place. Otherwise a slot that gets more than the limit of a turn would never catch up. */
+  /**
+   * Queues a call behind the held ones, and lets as many bytes of earlier calls run in its place. Otherwise a slot that
+   * receives more than the budget in each turn would never catch up.
+   */
   #holdBehind(state: SlotState, call: ArrivedCall): void {
     this.#hold(state, call);
     if (call.body.length < largeCallBytes) return;
@@ -98,27 +124,27 @@ export class SlotCalls {
     for (const slot of slots) this.check(slot);
   };
 
-  /** Looks at all calls that are held back. Called regularly. */
+  /** Rechecks all held calls, unblocks slow drains and deletes expired responses. Called regularly. */
   checkAll(): void {
     const now = this.#parts.clock.now();
     this.#repeated.sweep.tick(now);
     this.#unblockDrains(now);
-    // Calls that must wait longer are added again.
+    // Iterate over a copy, because calls that must wait longer are added again.
     const slots = [...this.#held.keys()];
     for (const slot of slots) this.check(slot);
   }
 
-  /** The role is left: its calls go to other nodes. */
+  /** Redirects all held calls when this node leaves the role. */
   end(): void {
     const held = [...this.#held.values()];
     this.#held.clear();
     for (const call of held.flat()) if (!call.isOver) call.moved(undefined);
   }
 
-  /** Holds new calls back, and tells the state machine when no call runs any more. */
+  /** Holds new calls back, and notifies the state machine when no call is running any more. */
   drain(slot: number): void {
     this.#draining.set(slot, { since: this.#parts.clock.now(), patienceMs: drainPatienceMs });
-    // Never inside a call of the state machine.
+    // Defer the check, because the state machine must not be reentered.
     this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
@@ -126,7 +152,10 @@ export class SlotCalls {
     return (this.#running[slot] ?? 0) > 0;
   }
 
-  /** See `PlacedRole.holdBack`. Another call that runs may wait for one of these, so then they are not held back. */
+  /**
+   * Implements `PlacedRole.holdBack`. The module's queued calls are not held back while another call is running,
+   * because it may be waiting for one of them.
+   */
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;
     this.#heldInModule.set(slot, resume);
@@ -134,7 +163,7 @@ export class SlotCalls {
     return true;
   }
 
-  /** Calls may run again, or the slot is lost. */
+  /** Called when the calls of a slot may run again, or when the slot is released. */
   resume(slot: number): void {
     this.#draining.delete(slot);
     this.#repeated.sweep.loaded(slot);
@@ -144,7 +173,10 @@ export class SlotCalls {
     if (this.#held.has(slot)) this.#parts.clock.afterTurn(() => this.check(slot));
   }
 
-  /** Without the slot, the module refuses its calls. Later ones must go back with them, or they would run first if the slot returns. */
+  /**
+   * Resumes the module's queue. If the slot is gone, the module refuses those calls. The held calls, which came later,
+   * must then be redirected too, or they would run first if the slot returned.
+   */
   #resumeModule(slot: number, resume: () => void): void {
     const { machine } = this.#parts;
     resume();
@@ -175,7 +207,10 @@ export class SlotCalls {
     held.push(call);
   }
 
-  /** A running call may wait for a call that is held back. So a slow drain lets the held calls run, each time after twice as long. */
+  /**
+   * Lets the held calls of a slow drain run, because a running call may be waiting for one of them. The delay doubles
+   * each time.
+   */
   #unblockDrains(now: MonotonicMs): void {
     const { machine } = this.#parts;
     for (const [slot, drain] of this.#draining) {
@@ -211,7 +246,7 @@ export class SlotCalls {
     const { index: slot, ownership } = state;
     this.#running[slot] = (this.#running[slot] ?? 0) + 1;
     const finish = (result: CallResult): void => {
-      // A new owner may have changed the record since then.
+      // If the term has ended, a new owner may have changed the record since the call started.
       if (state.ownership === ownership) this.#confirm(slot, call, result);
       else call.fail(lostError(call.key), true);
       this.#ended(slot);
@@ -222,7 +257,10 @@ export class SlotCalls {
     });
   }
 
-  /** An error such as "paid already" shows the record too, so it waits like an answer. */
+  /**
+   * Fails a call. An error such as "already paid" reveals the record too, so it waits for the confirmation like a
+   * response.
+   */
   #fail(slot: number, call: ArrivedCall, error: unknown): void {
     const fault = ClusterError.from(error, 'remote');
     const done = (copies: number | undefined): void =>
@@ -247,7 +285,7 @@ export class SlotCalls {
     else changes.add(slot, call.key, change, done);
   }
 
-  /** Writes what the module and this node still hold back of a slot. */
+  /** Writes the changes of a slot that the module and this node still have only in memory. */
   flush(slot: number): void {
     this.#parts.role().flush?.(slot);
     this.#parts.changes.flush(slot);
@@ -270,8 +308,9 @@ export class SlotCalls {
   }
 }
 
-/** Most calls that wait for one slot. */
+/** Max calls held back for one slot. */
 const heldMax = 10_000;
+/** How long a drain may take before its held calls are first let through. */
 const drainPatienceMs = 500;
 const largeCallBytes = 1024;
 const releasedBytesPerTurn = 64 * 1024;

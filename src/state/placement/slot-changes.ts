@@ -6,7 +6,10 @@ import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange } from './api.js';
 import { checkKey } from './check-role.js';
 
-/** Called with the number of replicas when changes are confirmed; without it when the slot was lost before, or with the reason why nothing changed. */
+/**
+ * Called with the number of replicas when changes are confirmed, or with `undefined` if the slot was lost first. If a
+ * change was rejected and nothing changed, the second argument is the error.
+ */
 export type Confirmed = (copies: number | undefined, fault?: unknown) => void;
 
 interface PendingRecord {
@@ -15,23 +18,25 @@ interface PendingRecord {
   readonly waiting: Confirmed[];
 }
 
-/** The changes of one slot in this turn. Most slots have one, so the index is made only for more. */
+/** The changes of one slot in this turn. Most slots have only one, so `index` is built only for more. */
 interface PendingSlot {
   readonly records: PendingRecord[];
   index: Map<string, PendingRecord> | undefined;
-  /** Answers that show the records. */
+  /** Callbacks of responses that reveal these records, and so wait for their confirmation. */
   readers: Confirmed[] | undefined;
 }
 
 /**
- * Changes that calls have made in this turn of the event loop. They are applied together at its end: a record that ten calls changed is written and
- * sent once, with its newest value.
+ * Buffers the changes that calls make in one turn of the event loop, and applies them together at its end. A record
+ * that ten calls changed is written and replicated once, with its newest value.
  */
 export class SlotChanges {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
   readonly #pending: (PendingSlot | undefined)[];
+  /** The slots that got pending changes in this turn. */
   #slots: number[] = [];
+  /** The buffered changes of `PlacedRole.writeUnconfirmed`, by slot and key. */
   readonly #unconfirmed = new Map<number, Map<string, KeyChange>>();
 
   constructor(machine: RoleMachine, clock: Clock) {
@@ -66,7 +71,7 @@ export class SlotChanges {
     this.#unconfirmed.set(slot, changes.set(change.key, change));
   }
 
-  /** A change that was not applied yet. */
+  /** The newest change of a record that has not been applied yet. */
   findPending(slot: number, key: string): RecordChange | undefined {
     const pending = this.#pending[slot];
     const unconfirmed = this.#unconfirmed.size > 0 ? this.#unconfirmed.get(slot)?.get(key) : undefined;
@@ -106,7 +111,7 @@ export class SlotChanges {
     const changes: KeyChange[] = [];
     for (const { key, change, waiting } of pending.records) {
       try {
-        // Read as late as possible, because the module may have changed it again.
+        // Read the value as late as possible, because the module may have changed it again.
         const { value } = change;
         checkValue(key, value);
         changes.push({ key, value });
@@ -119,7 +124,7 @@ export class SlotChanges {
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
   }
 
-  /** The slot is lost. Its changes must not reach a later term. */
+  /** Discards and fails the pending changes of a lost slot, which must not reach a later term. */
   drop(slot: number): void {
     const pending = this.#pending[slot];
     this.#pending[slot] = undefined;
@@ -135,7 +140,7 @@ export class SlotChanges {
   }
 }
 
-/** Throws `too-large`. */
+/** Checks the size of a record's value. Throws `too-large`. */
 export function checkValue(key: string, value: Uint8Array | undefined): void {
   if (value === undefined || value.length <= valueBytesMax) return;
   throw new ClusterError('too-large', `a record has at most ${valueBytesMax} bytes, but ${key} has ${value.length}`);
@@ -150,7 +155,7 @@ function answer({ records, readers }: PendingSlot, copies: number | undefined): 
   if (readers !== undefined) for (const done of readers) done(copies);
 }
 
-/** Throws for a wrong key, and `too-large` if the changes do not fit into one write. */
+/** Throws `invalid-value` for an invalid key, and `too-large` if the changes do not fit into one write. */
 export function checkChanges(changes: readonly KeyChange[]): void {
   let bytes = 0;
   for (const { key, value } of changes) {

@@ -32,7 +32,7 @@ export function countRecords({ slots }: RoleContext): number {
   return records;
 }
 
-/** The records of the module, without those of placement itself. */
+/** Iterates over the module's records in a slot, and skips placement's internal ones. */
 export function* recordsOf(
   { contents }: SlotState,
   test?: RecordTest,

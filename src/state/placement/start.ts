@@ -21,19 +21,21 @@ export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'tra
 /** The placement of a running node. */
 export interface RunningPlacement {
   readonly placement: Placement;
-  /** How far the data folder is in each slot of a strict role. */
+  /** The newest change of each slot of a strict role in the data directory. */
   readEnds(role: string): readonly SlotEnd[];
-  /** Ends a role of which this node only keeps replicas, and deletes them. */
+  /** Ends a role of which this node only holds replicas, and deletes them. */
   eraseCopies(role: string): Promise<void>;
-  /** Hands over what this node owns. */
+  /** Hands over the slots that this node owns. */
   stop(): Promise<void>;
-  /** Ends calls too. It comes last, because services of a stopping node may still call the owners of keys. */
+  /**
+   * Ends outgoing calls too. It runs last, because the services of a stopping node may still call the owners of keys.
+   */
   close(): void;
 }
 
 const folderAnswerMs = 2000;
 
-/** Lets a node own keys and call their owners. */
+/** Starts placement, which lets a node own keys and call their owners. */
 export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
   const { environment, startup } = host;
   const { links, membership, rpc, placementTable: table } = host.clusterParts;

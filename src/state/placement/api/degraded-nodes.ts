@@ -15,11 +15,14 @@ import {
 } from '../machine/degradation.js';
 import { degradedRow, syncRow } from '../placement-rows.js';
 
-/** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
+/** A cluster with at least this many nodes with a data directory must survive two concurrent failures. */
 export const largeClusterNodes = 5;
 
 const lookMs = 250;
-/** A link that owes an answer for this long has missed the good seconds of a network that flaps, because TCP backs off. */
+/**
+ * Time without a response after which a link counts as stuck. On a flapping network, TCP's backoff can make a link miss
+ * the seconds in which the network works.
+ */
 const stuckLinkMs = 6000;
 const nobody: readonly string[] = [];
 const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
@@ -28,8 +31,9 @@ const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonl
 };
 
 /**
- * Knows the nodes that work, but would delay everybody who waits for them. Each node judges itself, and says it in a row. The row is only a
- * hint for the choice of replicas: no promise about data depends on it, so it may be late, wrong or unknown to an earlier release.
+ * Tracks the degraded nodes: those that work, but would delay everybody who waits for them. Each node judges itself,
+ * and publishes the result in a row of the placement table. The row is only a hint for the choice of replicas. No
+ * guarantee about data depends on it, so it may be late, wrong, or unknown to an earlier release.
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;
@@ -43,13 +47,17 @@ export class DegradedNodes {
     this.#host = host;
   }
 
-  /** Judges this node. Those who keep strict data call it in their ticks, so a node without such data needs no timer. */
+  /**
+   * Checks whether this node is degraded. Features with strict data call it in their ticks, so a node without such data
+   * needs no timer.
+   */
   look(): void {
     const { environment, stopAsked } = this.#host;
     const now = environment.clock.now();
     if (now - this.#lookedAt >= lookMs / 2) this.#judge(now);
     if (this.#own.cause === undefined || this.#isLookPlanned || stopAsked.cancelled) return;
-    // The others may take all data away from this node, and then no tick would see it recover.
+    // While degraded, use a timer: the others may take all data away from this node, and then no tick would see it
+    // recover.
     this.#isLookPlanned = true;
     const unlisten = stopAsked.listen(
       atGrid(environment.clock, lookMs, () => {
@@ -60,7 +68,7 @@ export class DegradedNodes {
     );
   }
 
-  /** The degraded nodes, also this one. */
+  /** The names of the degraded nodes, which may include this one. */
   list(): readonly string[] {
     const { name: self, clusterParts } = this.#host;
     const table = clusterParts.placementTable;
@@ -69,7 +77,7 @@ export class DegradedNodes {
     return this.#own.cause === undefined ? names : [...names, self];
   }
 
-  /** See `chooseAvoided`. */
+  /** The degraded nodes among the possible replicas, if the others can do without them. See `chooseAvoided`. */
   findAvoided(listReplicas: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return nobody;
@@ -79,8 +87,8 @@ export class DegradedNodes {
   }
 
   /**
-   * True if another node should hand over its data, but is silent and cannot. Either it is degraded, or its row cannot arrive, because only gossip
-   * reaches it. A node that is merely blocked is neither.
+   * True if another node should hand over its data, but cannot because it is silent. Either it is degraded, or only
+   * gossip reaches it, so that its row cannot arrive. A node that is merely blocked is neither.
    */
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;
@@ -90,7 +98,7 @@ export class DegradedNodes {
     return this.findAvoided(() => this.#listStoring()).includes(name);
   }
 
-  /** True if two nodes may fail at once, so that no data may do with two disks. */
+  /** True if the cluster must survive two concurrent failures, so that two disks are not enough for any data. */
   get isLargeCluster(): boolean {
     return this.#listStoring().length >= largeClusterNodes;
   }
@@ -141,7 +149,10 @@ export class DegradedNodes {
     }
   }
 
-  /** Nothing is at risk while the others still wait for this node, as in a cluster of two, or when all disks are slow. */
+  /**
+   * Raises or clears the health warning. Nothing is at risk while the others still wait for this node, as in a cluster
+   * of two, or when all disks are slow.
+   */
   #updateConcern(): void {
     const { name } = this.#host;
     const { cause } = this.#own;
@@ -160,5 +171,5 @@ export class DegradedNodes {
   }
 }
 
-/** The degraded nodes as this node knows them. */
+/** The `DegradedNodes` instance of a node. */
 export const degradedNodesOf = perNode('degraded nodes', (host) => new DegradedNodes(host));

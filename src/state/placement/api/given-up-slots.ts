@@ -1,15 +1,16 @@
 import type { Registry } from '../../registry/api.js';
 import { claimsPath, textToClaim } from '../claim-text.js';
 
-/** Strict slots of one role that only the named nodes hold. */
+/** The strict slots of one role whose replicas are all on the given nodes. */
 export interface GivenUpSlots {
   readonly role: string;
   readonly slots: readonly number[];
 }
 
 /**
- * Finds the strict slots that lose confirmed changes if these nodes never return. `nodes` must include those that are declared lost already.
- * Such a slot goes on with what other nodes have left of it, which may be nothing. Rejects like `Registry.list`.
+ * Finds the strict slots that lose confirmed changes if these nodes never return. `nodes` must include those that are
+ * already declared lost. Such a slot continues with what other nodes have left of it, which may be nothing. Rejects
+ * like `Registry.list`.
  */
 export async function findGivenUpSlots(
   registry: Pick<Registry, 'list'>,

@@ -8,7 +8,10 @@ import { placement } from '../feature.js';
 import { StoredFormat } from '../stored/stored-format.js';
 import { headTableOf, listRoleTables } from './stored-roles.js';
 
-/** Reports whole roles that belong to tenants: their records on this node, and their keys in the registry. */
+/**
+ * Reports to a search for tenant data the roles that belong to a tenant as a whole: their records on this node, and
+ * their keys in the registry.
+ */
 export async function searchRoles(
   host: FeatureHost,
   search: TenantSearch,
@@ -28,7 +31,7 @@ export async function searchRoles(
   }
 }
 
-/** The records of a role in the data folder, with the replicas. It starts nothing. */
+/** Iterates over the records of a role in the data directory, including replicas. It does not start placement. */
 export function* readStoredRecords({ storage }: FeatureHost, role: string): Generator<readonly [string, Uint8Array]> {
   if (storage === undefined) return;
   const { state } = storage;
@@ -45,7 +48,10 @@ export function* readStoredRecords({ storage }: FeatureHost, role: string): Gene
   }
 }
 
-/** Each node searches the slots that it owns, so nobody searches a slot without an owner. */
+/**
+ * Marks a search as uncertain if a slot of the role has no owner. Each node searches the slots that it owns, so no node
+ * searches that one.
+ */
 export function doubtUnowned(host: FeatureHost, search: TenantSearch, role: PlacedRole): void {
   const running = host.find(placement)?.placement;
   const seen = new Set<number>();
@@ -67,7 +73,7 @@ function listJoined(host: FeatureHost): readonly string[] {
   return (host.find(placement)?.placement.info() ?? []).map(({ role }) => role);
 }
 
-/** For a node that was away when the role ended. */
+/** Deletes the stored records of a role, on a node that was down when the role ended. */
 async function eraseStored(host: FeatureHost, role: string): Promise<void> {
   await host.find(placement)?.eraseCopies(role);
   if (listJoined(host).includes(role)) throw new ClusterError('in-use', `${role} has not ended yet`);

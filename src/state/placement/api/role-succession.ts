@@ -6,23 +6,29 @@ import { waitFor, waitUntil } from '../../../base/time/waiting.js';
 import { readRoleRow, roleKey, successorKey } from '../placement-rows.js';
 
 const roundTripMsMax = 1000;
-/** A successor may have to load its code first. Nodes of earlier releases and of `scalebus/core` never answer. */
+/**
+ * Max wait for a successor to join. It may have to load its code first, and nodes of earlier releases and of
+ * `scalebus/core` never respond.
+ */
 const joinMsMax = 5000;
 
-/** Finds successors for the last nodes of a role that any node can join. Nodes that do not use the role stay out of it until then. */
+/**
+ * Finds successors for the last nodes of a role that any node can join. Nodes that do not use the role stay out of it
+ * until a successor is needed.
+ */
 export class RoleSuccession {
   readonly #table: SharedTable;
   readonly #roleKey: string;
   readonly #askKey: string;
 
-  /** `table` is that of placement. */
+  /** `table` is the placement table. */
   constructor(table: SharedTable, role: string) {
     this.#table = table;
     this.#roleKey = roleKey(role);
     this.#askKey = successorKey(role);
   }
 
-  /** Calls `join` whenever another node needs a successor and has none, for as long as the table lives. */
+  /** Calls `join` whenever another node needs a successor and has none. The listener is never removed. */
   offer(join: () => void): void {
     const look = (): void => {
       const nodes = this.#table.nodes();
@@ -34,13 +40,18 @@ export class RoleSuccession {
     look();
   }
 
-  /** Call it before this node leaves the role. Resolves when a node that stays has joined, or when none will. */
+  /**
+   * Requests a successor; call it before this node leaves the role. Resolves when a node that stays has joined, or when
+   * none will.
+   */
   async ask(clock: Clock, ownsRecords: boolean): Promise<void> {
     const table = this.#table;
-    // Another node of the role may be handing its records to this one.
+    // Even a node without records needs a successor if the role has another node, which may be handing its records to
+    // this one.
     if (!ownsRecords && !table.nodes().some((node) => table.rowsOf(node).has(this.#roleKey))) return;
     table.set(this.#askKey, emptyBytes);
-    // Nodes that stop at the same moment must not take each other for successors.
+    // Wait until all peers have the request, so that nodes which stop concurrently do not take each other for
+    // successors.
     await waitFor(clock, roundTripMsMax, (done) => table.whenHeld(table.revision, done));
     const isDecided = (): boolean =>
       table.nodes().some((node) => this.#stays(node)) || table.nodes().every((node) => this.#asks(node));

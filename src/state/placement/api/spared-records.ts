@@ -4,14 +4,15 @@ import { perNode } from '../../../host/host-of.js';
 import type { StateStore, StateTable } from '../../../io/storage/state-store.js';
 import { headTableOf, listRoleTables, tableToRole } from './stored-roles.js';
 
-/** In the head table of an ended role: the revision of the resources that has ended it. */
+/** A key in the head table of an ended role. Its value is the revision of the resources that ended the role. */
 const sparedKey = 'spared';
 const deletionsPerStep = 2000;
 const movedBytesPerWrite = 262_144;
 
 /**
- * The records that rules and receivers have given up, during the grace period. An ended role leaves its tables as a killed node would, so a rollback
- * is a restart. Records that a changed rule or a new role of that name replaces go to tables of their own.
+ * Retains the records that rules and receivers have discarded, during the grace period in which a rollback can restore
+ * them. An ended role leaves its tables as a killed node would, so a rollback works like a restart. Records that a
+ * changed rule or a new role of the same name replaces are moved to separate tables.
  */
 export class SparedRecords {
   readonly #state: StateStore;
@@ -22,7 +23,10 @@ export class SparedRecords {
     this.#owners = owners;
   }
 
-  /** For a role that ends for good. Returns true if its tables must stay. */
+  /**
+   * Called when a role ends for good. If a grace period applies, it marks the role's tables and returns true: they must
+   * then not be deleted.
+   */
   spare(role: string): boolean {
     const revision = this.#listKept(roleToOwner(role)).at(-1);
     if (revision === undefined) return false;
@@ -30,13 +34,16 @@ export class SparedRecords {
     return true;
   }
 
-  /** True if the tables of a role are those of an ended one, and no rollback wants them. */
+  /** True if the tables of a role belong to an ended one, and no rollback has restored it. */
   isHidden(role: string): boolean {
     const revision = this.#findRevision(role);
     return revision !== undefined && !this.#owners.isUndone(roleToOwner(role), revision);
   }
 
-  /** Before a role begins. Only a rollback gives it the records of the ended one. Throws what the state store throws. */
+  /**
+   * Prepares the tables before a role starts. It gets the records of an ended role of that name only after a rollback.
+   * Throws what the state store throws.
+   */
   prepare(role: string): void {
     const [id, ended, heads] = [roleToOwner(role), this.#findRevision(role), headTableOf(role)];
     if (ended === undefined) return;
@@ -45,7 +52,8 @@ export class SparedRecords {
       revision < ended && this.#owners.isUndone(id, revision) && this.#state.table(asideOf(revision) + heads).size > 0;
     const earlier = this.#listKept(id).find(isWanted);
     if (earlier !== undefined) this.#setAside(role, ended);
-    // The marked heads leave last and return first, so the next start completes a move that a crash has cut short.
+    // The marked head table is moved away last and moved back first, so the next start completes a move that a crash
+    // has interrupted.
     const prefix = asideOf(earlier ?? ended);
     for (const table of [prefix + heads, ...this.#state.tables()]) {
       const own = table.slice(prefix.length);
@@ -54,26 +62,26 @@ export class SparedRecords {
     this.#state.table(heads).delete(sparedKey);
   }
 
-  /** Keeps a record that the newest version of a resource replaces. Throws what the state store throws. */
+  /** Retains a record that the newest version of a resource replaces. Throws what the state store throws. */
   keep(id: string, slot: number, key: string, record: Uint8Array): void {
     const revision = this.#listKept(id).at(-1);
     if (revision !== undefined) this.#tableOf(id, revision, slot).put(key, record);
   }
 
-  /** The tables of `keep` that a rollback wants back, the oldest first. */
+  /** The tables written by `keep` that a rollback must restore, the oldest first. */
   listUndone(id: string, slot: number): readonly StateTable[] {
     const undone = this.#listKept(id).filter((revision) => this.#owners.isUndone(id, revision));
     return undone.map((revision) => this.#tableOf(id, revision, slot));
   }
 
-  /** The time of a rollback that has undone a loss of this resource. */
+  /** The time of a rollback that has undone a destructive change of this resource. */
   findUndoneMs(id: string): number | undefined {
     const owners = this.#owners;
     const isUndone = owners.listGraces(id).some(({ revision }) => owners.isUndone(id, revision));
     return isUndone ? owners.source?.findRollback(id)?.atMs : undefined;
   }
 
-  /** Deletes all whose grace period has ended. Each step is short. */
+  /** Deletes all records whose grace period has ended. It yields after each short step. */
   *sweep(): Generator<void, void> {
     const heads = headTableOf('');
     for (const table of Array.from(this.#state.tables())) {
@@ -111,7 +119,10 @@ export class SparedRecords {
     return revision !== undefined && !this.#listKept(roleToOwner(role)).includes(revision);
   }
 
-  /** The state store is in memory too, so running roles must not lack space because of ended ones. */
+  /**
+   * The revisions of a resource whose discarded records are retained. None while the state store is more than 75% full:
+   * it is held in memory too, and ended roles must not take the space of running ones.
+   */
   #listKept(id: string): readonly number[] {
     const kept = this.#owners.listKeptRevisions(id);
     const size = kept.length === 0 ? undefined : this.#state.size;
@@ -127,12 +138,12 @@ export class SparedRecords {
     return this.#state.table(`spared/${revision}.${slot}/${id}`);
   }
 
-  /** Returns false if the tables are empty. */
+  /** Deletes one batch of keys. Returns false if the tables are empty. */
   #deleteSome(tables: readonly string[]): boolean {
     const changes = [];
     for (const table of tables) {
       if (changes.length >= deletionsPerStep) break;
-      // The heads go in one write with their mark, so that what a crash leaves is still marked.
+      // The heads are deleted in one write with their mark, so that whatever a crash leaves is still marked.
       const most = table.startsWith(headTableOf('')) ? Infinity : deletionsPerStep;
       for (const [key] of this.#state.table(table).entries()) if (changes.push({ table, key }) >= most) break;
     }
@@ -141,18 +152,21 @@ export class SparedRecords {
   }
 }
 
-/** The prefix of the tables of a role that this revision has ended, once a new role has its name. */
+/** The prefix to which the tables of a role that this revision ended are moved, once a new role has its name. */
 function asideOf(revision: number): string {
   return `spared/${revision}/`;
 }
 
-/** Such as `rule/hot` for `rule-strict/hot`, or an empty string for the role of another feature. */
+/**
+ * The id of the resource that owns a role, such as `rule/hot` for `rule-strict/hot`. Empty for the role of another
+ * feature.
+ */
 function roleToOwner(role: string): string {
   const [, kind, name] = /^(?:messages\/)?(rule|receiver)[a-z-]*\/(.+)$/.exec(role) ?? [];
   return kind === undefined ? '' : `${kind}/${name}`;
 }
 
-/** Those of a node, if it has a data folder. */
+/** The `SparedRecords` of a node; `undefined` if it has no data directory. */
 export const sparedRecordsOf = perNode(
   'spared records',
   (host) => host.storage && new SparedRecords(host.storage.state, dataOwnersOf(host)),

@@ -3,12 +3,15 @@ import type { Unlisten } from '../../../base/listeners.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { roleKey } from '../placement-rows.js';
 
-/** The table of the state that has the facts and the heads of a role. */
+/** The name of the state store's table with the metadata of a role and the heads of its slots. */
 export function headTableOf(role: string): string {
   return `placement/heads/${role}`;
 }
 
-/** Calls `see` now if another node has joined a role, and whenever one says something about it. `table` is that of placement. */
+/**
+ * Calls `see` now if another node has joined a role, and whenever a node writes its row for the role. `table` is the
+ * placement table.
+ */
 export function watchRole(table: SharedTable, role: string, see: () => void): Unlisten {
   const key = roleKey(role);
   if (table.nodes().some((node) => table.rowsOf(node).has(key))) see();
@@ -17,17 +20,19 @@ export function watchRole(table: SharedTable, role: string, see: () => void): Un
   });
 }
 
-/** Says whether this node has taken part in a role with this state. It starts nothing. */
+/** True if the state store shows that this node has taken part in a role. It does not start placement. */
 export function hasStoredRole(state: StateStore, role: string): boolean {
   return state.table(headTableOf(role)).size > 0;
 }
 
-/** The role whose records or heads a table has. */
+/** The role whose records or heads a table contains. */
 export function tableToRole(table: string): string | undefined {
   return /^placement\/(?:\d+\.\d|shared|heads)\/(.*)$/s.exec(table)?.[1];
 }
 
-/** The tables of a role. The heads come last, because they show that something is left. */
+/**
+ * The tables of a role, in the order of deletion. The head table comes last, because it shows that something is left.
+ */
 export function listRoleTables(state: StateStore, role: string): readonly string[] {
   const heads = headTableOf(role);
   return [...Array.from(state.tables()).filter((table) => table !== heads && tableToRole(table) === role), heads];

@@ -5,11 +5,12 @@ import type { Question, SlotState } from './slot-state.js';
 import { isReplica } from './strict-ledger.js';
 
 /**
- * The listed replicas that may have more confirmed changes of a strict slot than those that have answered. A disk does not show that it was
- * restored, so replicas that have restarted are compared with every replica that runs, and one of three does not go on alone.
+ * Finds the listed replicas that a takeover of a strict slot must wait for, because they may have more confirmed
+ * changes than those that have responded. A disk does not show that it was restored from a backup. So replicas that
+ * have restarted are compared with every replica that is running, and one replica of three does not continue alone.
  *
- * One of two does, or three nodes that stopped in turn would need exactly the last two. That is safe among three voters: a restored one must be
- * emptied, so the registry has no majority while the other replica is away.
+ * One of two does, or else three nodes that stopped in turn would need exactly the last two. That is safe among three
+ * voters: a restored voter must be wiped, so the registry has no majority while the other replica is down.
  */
 export function findAwaitedReplicas(
   { self, view, peers, outsiders, now }: RoleContext,
@@ -20,7 +21,8 @@ export function findAwaitedReplicas(
   if (entry?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = entry;
   const shown = all.filter(([node, history]) => isReplica(entry, node, history));
-  // A later term began with all confirmed changes, and has confirmed none.
+  // A replica is up to date if it has not restarted since it was listed, or has a later term. Such a term began with
+  // all confirmed changes, and has confirmed none.
   const isProven = ([node, { newest }]: Source): boolean =>
     view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
   if (shown.length === 0 || shown.some(isProven)) return [];
@@ -29,7 +31,7 @@ export function findAwaitedReplicas(
     promises.get(node)?.newest !== undefined || (promises.has(node) && joined.includes(node) && hasRole(node));
   const unseen = replicas.filter((node) => node !== self && !isSeen(node));
   if (unseen.length === 0) return [];
-  // A replica may be back with a program that never joins the role.
+  // A replica may have restarted with a program that never joins the role.
   const outside = outsiders.endsOf(slot.index, now);
   for (const [node, end] of outside) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
   const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outside]), shown);

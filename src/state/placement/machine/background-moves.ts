@@ -2,8 +2,9 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState } from './slot-state.js';
 
 /**
- * Gives background slots their new follower or owner in batches after the nodes have changed. Leases and changes share a channel with
- * their messages. Behind thousands of them, a node that is short of CPU gets no lease in time and answers no call. No tick looks at the slots that wait.
+ * Gives background slots (see `RoleContext.isBackground`) their new follower or owner in batches after the nodes have
+ * changed. Their messages share a channel with leases and changes. Behind thousands of them, a node that is short of
+ * CPU would get no lease in time, and respond to no call. Ticks skip the slots that are waiting for a batch.
  */
 export class BackgroundMoves {
   readonly #context: RoleContext;
@@ -12,10 +13,13 @@ export class BackgroundMoves {
   readonly #running = new Set<SlotState>();
   /** When the running batch began. */
   #startedAt = Number.NEGATIVE_INFINITY;
-  /** A batch waits for a silent node. Then each tick begins one, so that it does not hold up the other slots. */
+  /**
+   * True once a batch has timed out on a silent node. Each tick then begins a new batch, so that this node does not
+   * hold up the other slots.
+   */
   #isStuck = false;
 
-  /** `care` is called for a slot that has its turn. */
+  /** `care` is called for a slot when its batch begins. */
   constructor(context: RoleContext, care: (slot: SlotState) => void) {
     this.#context = context;
     this.#care = care;
@@ -37,14 +41,14 @@ export class BackgroundMoves {
     if (this.#waiting.size === 0) this.#isStuck = false;
   }
 
-  /** A message may end the last move of a batch. */
+  /** Called after a message for a slot, which may have completed the last move of the batch. */
   received(slot: SlotState): void {
     if (this.#waiting.size === 0 || !this.#running.has(slot) || !this.#isDone(slot)) return;
     this.#running.delete(slot);
     if (this.#running.size === 0) this.#startBatch();
   }
 
-  /** The slots of a batch share their messages and writes. */
+  /** Begins the next batch. Its slots start together, so that they share messages and disk writes. */
   #startBatch(): void {
     const { now, limits } = this.#context;
     this.#running.clear();
@@ -58,7 +62,7 @@ export class BackgroundMoves {
     }
   }
 
-  /** True if the slot is in order here, its next owner has begun, or calls use it now. */
+  /** True if the slot is reconciled on this node, its next owner has started, or calls use it now. */
   #isDone(slot: SlotState): boolean {
     const { ownership, following, contents } = slot;
     if (!this.#context.isBackground(slot)) return true;

@@ -5,26 +5,30 @@ import { doubtMs, leaseMs } from './lease.js';
 import type { Term } from './term.js';
 
 /**
- * The nodes that take part in placement, as this node sees them and as they see each other. A new owner asks everybody in its own view and in the
- * view of those who answer: a node that only one of them still sees may be the owner.
+ * The nodes that take part in placement, as this node sees them and as they see each other, and the leases that this
+ * node has granted them. A new owner needs the promise of every node in its own view and in the views of those that
+ * respond, because a node that only one of them still sees may be the owner.
  */
 export class ClusterView {
   readonly self: NodeId;
   /**
-   * False while there may be nodes that this one does not know yet: after its start, and when it sees nobody else. It then becomes the owner of
-   * nothing.
+   * False while there may be nodes that this one does not know yet: after its start, and for a moment after it has lost
+   * sight of all others. It takes over no slot meanwhile.
    */
   isReady = false;
   #present: ReadonlyMap<string, number> = new Map();
-  /** Lives that were removed a moment ago. */
+  /** Recently removed nodes, with their epoch and the time until which they get no lease if they return. */
   readonly #removed = new Map<string, { readonly epoch: number; readonly untilMs: number }>();
   readonly #seenSince = new Map<string, MonotonicMs>();
+  /** Cached value of `everyone`. */
   #everyone: ReadonlySet<string> | undefined;
+  /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
-  /** When this node last gave a lease to each node. */
+  /** When this node last granted a lease to each node, by name. */
   readonly #leases = new Map<string, MonotonicMs>();
-  /** The same for the lives that are present, and for the last life of each node that has ended. */
+  /** When this node last granted a lease to the current epoch of each present node. */
   readonly #givenAt = new Map<string, MonotonicMs>();
+  /** When this node last granted a lease to the most recent ended epoch of each node. */
   readonly #givenBefore = new Map<string, MonotonicMs>();
   readonly #startedAt: MonotonicMs;
 
@@ -38,7 +42,9 @@ export class ClusterView {
     return this.#present;
   }
 
-  /** The nodes that must promise: those that are present here or for one of the present nodes. */
+  /**
+   * The nodes whose promise a takeover needs: those that are present for this node, or for one of the present nodes.
+   */
   get everyone(): ReadonlySet<string> {
     if (this.#everyone === undefined) {
       const all = new Set(this.#present.keys());
@@ -72,21 +78,24 @@ export class ClusterView {
     return node === this.self.name ? this.self.epoch : this.#present.get(node);
   }
 
-  /** How long a node has been present without a break. */
+  /** How long a node has been present without interruption. */
   seenMsOf(node: string, now: MonotonicMs): number {
     return Math.floor(now - (this.#seenSince.get(node) ?? now));
   }
 
-  /** A node said whom it sees. */
+  /** Records which nodes another node sees. */
   setViewOf(node: string, nodes: readonly string[]): void {
     this.#views.set(node, new Set(nodes));
     this.#everyone = undefined;
   }
 
-  /** Gives a lease to a node. Returns false if it is not present: then its slots may have new owners. */
+  /**
+   * Grants a lease to a node. Returns false if it is not present or has only just returned, because its slots may then
+   * have new owners.
+   */
   giveLease(node: string, now: MonotonicMs): boolean {
     if (!this.#present.has(node)) return false;
-    // A node that is back at once must notice that it was away.
+    // A node that returns immediately must still lose its lease, so that it notices that it was removed.
     const removed = this.#removed.get(node);
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
     this.#leases.set(node, now);
@@ -95,26 +104,28 @@ export class ClusterView {
   }
 
   /**
-   * True if the owner of a term is gone, and has no lease of this node as a replica, also none from before a restart of this node. If it returns,
-   * its next lease shows the break.
+   * True if the owner of a term is gone, and holds no replica lease from this node, not even one from before this
+   * node's restart. If the owner returns, its next lease reveals the interruption.
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
     return now - (this.#givenBefore.get(node) ?? this.#startedAt) > replicaLeaseMs;
   }
 
-  /** True for a node that is back after its removal, until it has had the time to get a lease. */
+  /** True for a node that has returned after its removal, until it has had time to get a lease. */
   mayLackLease(node: string, now: MonotonicMs): boolean {
     const removed = this.#removed.get(node);
     return removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs + leaseMs;
   }
 
-  /** A node said that it owns nothing any more, so nobody waits for the end of its lease. */
+  /**
+   * Forgets the lease of a node that has announced that it owns nothing, so that no takeover waits for it to expire.
+   */
   endLease(node: string): void {
     this.#leases.delete(node);
   }
 
-  /** True while a node that is not present any more may still answer with a lease of this node. */
+  /** True while a node that is no longer present may still be serving under a lease from this node. */
   hasOpenLease(now: MonotonicMs): boolean {
     for (const [node, givenAt] of this.#leases) {
       if (now - givenAt > leaseMs) this.#leases.delete(node);

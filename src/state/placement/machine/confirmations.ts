@@ -2,7 +2,10 @@ import { invariant } from '../../../base/assert.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
 
-/** Decides which changes of an owned slot are confirmed, and calls those who wait for them. No answer may show any other change, because a failover can take it back. */
+/**
+ * Advances the confirmed change number of an owned slot, and calls the callbacks that wait for it. A response must
+ * never reveal an unconfirmed change, because a failover can roll it back.
+ */
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
   const { strict } = ownership;
   const isSingle = isAlone(context, ownership);
@@ -42,7 +45,7 @@ function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void 
   else for (const { done } of waiting.splice(0, count)) done(copies);
 }
 
-/** Confirms the changes so far when the owner's own disk has them. */
+/** Tries to confirm the changes so far once they are on the owner's own disk. */
 export function confirmWhenStored(context: RoleContext, slot: SlotState, ownership: Ownership): void {
   const { number } = slot.contents;
   context.effects.whenStored(() => {
@@ -64,45 +67,53 @@ export function isComplete(context: RoleContext, ownership: Ownership): boolean 
   return isListed(strict) && strict.listed.length >= wanted && strict.listed.every(isThere);
 }
 
-/** The nodes that have all confirmed changes of an owned slot, up to the number that the role asks for. */
+/** The number of nodes that have all confirmed changes of an owned slot, up to the role's `copies`. */
 export function countReplicas({ settings }: RoleContext, { followers, confirmed }: Ownership): number {
   let count = 1;
   for (const { phase, held } of followers.values()) if (phase === 'live' && held >= confirmed) count += 1;
   return Math.min(count, settings.copies);
 }
 
-/** True if a follower answers, and waits for no transfer. */
+/** True if a follower is responding and is not waiting for a transfer, so that it will be in sync shortly. */
 export function isComing({ isSilent, transfer }: Follower): boolean {
   return !isSilent && transfer === undefined;
 }
 
-/** True if a replica on this node is enough for a confirmation. */
+/**
+ * True if a replica on `node` is enough for a confirmation: it is on another host, or the role does not require that.
+ */
 export function isApart({ settings, ranking, self }: RoleContext, node: string): boolean {
   return settings.needsTwoHosts !== true || ranking.areApart(self, node);
 }
 
-/** A node that has all confirmed changes of an owned slot. */
+/** A follower that has all confirmed changes of an owned slot. */
 export function findCopy(ownership: Ownership): Follower | undefined {
   for (const follower of ownership.followers.values()) if (hasAll(ownership, follower)) return follower;
   return undefined;
 }
 
-/** True if a follower answers, and has all confirmed changes. */
+/** True if a follower is responding, and has all confirmed changes. */
 export function hasAll({ confirmed }: Ownership, follower: Follower | undefined): boolean {
   return follower?.phase === 'live' && !follower.isSilent && follower.held >= confirmed;
 }
 
-/** True if this owner has listed the replicas, and no other list is on its way. */
+/** True if this owner has listed the replicas in the registry, and no other list is being written. */
 export function isListed({ entry, proposed }: StrictOwnership): boolean {
   return proposed === undefined && entry.listedIn === entry.term.counter;
 }
 
-/** Nobody else can keep a replica, or the role wants none. */
+/**
+ * True if the owner confirms changes without a follower: the role has a single replica, or has no other node and allows
+ * that.
+ */
 function isAlone({ settings, ranking, self }: RoleContext, { followers }: Ownership): boolean {
   return settings.copies === 1 || (followers.size === 0 && settings.confirmAlone && !ranking.hasOther(self));
 }
 
-/** One follower must have a change. With three replicas it also waits for a second one, unless that is silent or still being filled. */
+/**
+ * The last change that enough followers have, in a role that is not strict. One follower is enough. With three replicas
+ * a second one is needed too, unless that is silent or still being filled.
+ */
 function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
@@ -118,15 +129,19 @@ function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   return context.settings.copies === 3 && coming >= 2 ? Math.min(apart, second) : apart;
 }
 
-/** A strict change needs each replica that the registry may list, because any of them can take over. Without one, nothing is confirmed. */
+/**
+ * The last change that enough followers have, in a strict role. It needs each replica that the registry may list,
+ * because any of them can take over. Without a listed follower, nothing is confirmed.
+ */
 function heldByAll({ ledger, trailing }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
   const { entry, listed, proposed } = strict;
   if (listed.length === 0 || ledger?.session !== entry.session) return -1;
   let number = Number.POSITIVE_INFINITY;
   for (const { held } of listed) number = Math.min(number, held);
-  // While a new list is on its way, the registry may have either of them.
+  // While a new list is being written, the registry may have either list.
   if (proposed !== undefined) for (const { held } of proposed) number = Math.min(number, held);
-  // Without this, a slower node would never have all confirmed changes, and could never be listed.
+  // Wait for unlisted live followers too. Otherwise a slower node would never have all confirmed changes, and could
+  // never be listed.
   for (const { node, phase, isSilent, held } of followers.values()) {
     if (phase === 'live' && !isSilent && node !== trailing) number = Math.min(number, held);
   }
