@@ -7,7 +7,19 @@ import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.js';
 import type { Transfers } from './transfers.js';
 
-/** What an owner does so that other nodes always have its records. */
+/**
+ * The owner's side of replication: chooses the followers of each owned slot, fills them, and sends them every change.
+ * `RoleMachine` calls it, and `Followings` is the other side.
+ *
+ * A follower is `greeted` when `follow` was sent. Its `holding` response says what it has; it is then `queued` for a
+ * transfer, `loading` while it gets the records, and `live` from its first `held` on. Each attempt has a number, and
+ * responses to an older one are ignored. If a follower is silent, the next node in rank is added; after `restartMs` its
+ * attempt starts again.
+ *
+ * Invariants:
+ * - A follower that is no longer needed stays until its replacements have all confirmed changes.
+ * - A node is sent `forget` only when the records are on the owner's disk, and never while the registry may list it.
+ */
 export class Copies {
   readonly #context: RoleContext;
   readonly #transfers: Transfers;
@@ -17,7 +29,10 @@ export class Copies {
     this.#transfers = transfers;
   }
 
-  /** A term begins. Nodes that have the same records keep the replica at first, so that no change waits for a transfer. */
+  /**
+   * Starts replication for a new term. Nodes that already have the same records become the first followers, so that no
+   * change waits for a transfer.
+   */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
     for (const [node, history] of ownership.taken) {
@@ -28,7 +43,7 @@ export class Copies {
     confirmWhenStored(this.#context, slot, ownership);
   }
 
-  /** Sends changes that were just applied. */
+  /** Sends changes that were just applied to the followers, and calls `done` when they are confirmed. */
   change(slot: SlotState, ownership: Ownership, changes: readonly KeyChange[], done: WaitingChange['done']): void {
     const { followers } = ownership;
     if (followers.only === undefined) {
@@ -45,7 +60,7 @@ export class Copies {
     if (ownership.quietSince !== this.#context.revision) this.#hurry(ownership);
   }
 
-  /** Chooses who keeps the replica. Returns true if the right nodes have complete replicas, and no others. */
+  /** Adds and dismisses followers. Returns true if exactly the right nodes have complete replicas. */
   care(slot: SlotState, ownership: Ownership): boolean {
     const { followers } = ownership;
     for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
@@ -58,7 +73,7 @@ export class Copies {
     const areLive = isEnough && answering.every((one) => one.phase === 'live');
     const haveAll = areLive && answering.every((one) => hasAll(ownership, one));
     for (const follower of followers.values()) {
-      // The old replica stays until the new one has all that was confirmed.
+      // The old follower stays until the new one has all confirmed changes.
       follower.isRetiring = areLive && !wanted.includes(follower.node);
       if (!follower.isRetiring || !haveAll || isNeeded(ownership, follower.node)) continue;
       followers.delete(follower.node);
@@ -69,7 +84,7 @@ export class Copies {
     return haveAll && followers.size === answering.length;
   }
 
-  /** Asks a node to keep the replica, or to begin again. */
+  /** Sends `follow` to make a node a follower, or to restart its attempt. */
   follow(slot: SlotState, ownership: Ownership, node: string): Follower {
     const { now } = this.#context;
     const follower: Follower = {
@@ -88,7 +103,10 @@ export class Copies {
     return follower;
   }
 
-  /** A node says what it has. Returns false if this node lacks some of it: then the slot needs a new term, which collects everything. */
+  /**
+   * Handles `holding`, in which a node reports its history. Returns false if it has changes that this owner is missing:
+   * the slot then needs a new term, which collects them.
+   */
   onHolding(
     slot: SlotState,
     ownership: Ownership,
@@ -111,7 +129,7 @@ export class Copies {
     return true;
   }
 
-  /** A replica has everything up to a number. */
+  /** Handles `held`: a follower has all changes up to a number. */
   onHeld(slot: SlotState, ownership: Ownership, from: string, message: { attempt: number; number: number }): void {
     const follower = ownership.followers.get(from);
     if (follower?.attempt !== message.attempt) return;
@@ -136,13 +154,16 @@ export class Copies {
   }
 
   #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
-    // A node that has just returned may get the slot soon. With its old records it needs only what changed.
+    // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
     if (this.#context.ranking.isNew(from) || isNeeded(ownership, from)) return;
     const isInOrder = ownership.quietSince === this.#context.revision;
     if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
-  /** The next owner and the best nodes for the replicas, and one more for each that is silent. */
+  /**
+   * The nodes that should be followers: the next owner, the best ranked nodes for the replicas, and a spare for each
+   * silent one.
+   */
   #wanted(slot: SlotState, { followers }: Ownership): readonly string[] {
     const { ranking, settings, self, limits } = this.#context;
     const first = ranking.firstOf(slot.index);
@@ -178,6 +199,7 @@ export class Copies {
     this.#context.effects.send(node, { kind: 'follow', slot: index, term, attempt });
   }
 
+  /** Sends an empty transfer, with which a follower that is already up to date keeps its records. */
   #sendNothing(slot: SlotState, follower: Follower): void {
     const { number, history } = slot.contents;
     follower.phase = 'loading';
@@ -202,6 +224,7 @@ export class Copies {
     this.#hurry(ownership);
   }
 
+  /** Raises the priority of the slot's transfers if no follower is ready to acknowledge changes. */
   #hurry({ followers, waiting }: Ownership): void {
     if (this.#context.settings.copies === 1) return;
     for (const { phase, transfer, isSilent } of followers.values()) {
@@ -212,7 +235,7 @@ export class Copies {
     }
   }
 
-  /** Lets a node delete its records, once they are safe here. */
+  /** Sends `forget`, which lets a node delete its records, once they are stored on this node. */
   #dismiss(slot: SlotState, ownership: Ownership, node: string, history: History): void {
     invariant(!isNeeded(ownership, node), 'that a replica keeps its records while the registry may list it');
     const { term } = ownership;
@@ -222,11 +245,11 @@ export class Copies {
   }
 }
 
-/** True if a node has something that the owner lacks. */
+/** True if a node has changes that the owner is missing. */
 function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, history: History): boolean {
-  // In a strict role, what the owner lacks was never confirmed.
+  // In a strict role, a change that the owner is missing was never confirmed.
   if (strict !== undefined) return false;
-  // Even without records that node ends the partial terms.
+  // Even without records, such a node proves that nothing is missing, which ends the partial terms.
   if (completes(history, own) && taken.get(node)?.newest === undefined) return true;
   return !own.covers(history) && taken.get(node)?.equals(history) !== true;
 }

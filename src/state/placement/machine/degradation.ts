@@ -1,34 +1,43 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 
-/** What a node can find wrong with itself while it still works. */
+/** Why a node that still works considers itself degraded. */
 export type DegradationCause = 'slow-disk' | 'cut-off';
 
-/** What a node sees of itself. */
+/** The measurements by which a node judges itself. */
 export interface Symptoms {
-  /** See `DiskSpeed`. */
+  /** A running count of slow fsyncs, see `DiskSpeed`. */
   readonly slowSyncs: number;
   readonly syncMs: number;
-  /** What the other nodes with a disk say about their syncs: see `chooseAnnouncedMs`. */
+  /** The fsync times that the other nodes with a disk have announced, see `chooseAnnouncedMs`. */
   readonly listPeerSyncsMs: () => readonly number[];
-  /** For each peer with a link, the time since its last bytes. */
+  /** For each linked peer, the time since bytes were last received from it. */
   readonly silencesMs: readonly number[];
 }
 
-/** Peers that are all quiet for this time are asked for a sign of life. */
+/** If all peers have been quiet for this long, they are probed. */
 export const askPeersMs = 1000;
-/** A node that hears no peer for this time is partitioned. */
+/** A node that receives nothing from any peer for this long is partitioned. */
 const cutOffMs = 2000;
-/** A longer time between two updates is a pause of this process, in which it could hear nobody. */
+/** A longer gap between two updates is a pause of this process, during which it could not receive anything. */
 const pauseMs = 1000;
-/** A handover pauses writes, so it must gain much. Disks that share a busy storage system slow down together. */
+/**
+ * A disk is slow if its fsyncs take this many times as long as the peers' median. The factor is high because a handover
+ * pauses writes, and relative because disks on a shared, busy storage system slow down together.
+ */
 const slowFactor = 3;
-/** A faster sync cannot excuse a slow one. */
+/** Min fsync time that is announced. A peer that is faster than this cannot make a slow disk look normal. */
 const announcedMsMin = 25;
-/** The first time outlasts the good seconds of a network that flaps. */
+/**
+ * How long a node must be healthy before it is no longer degraded. The initial time outlasts the good seconds of a
+ * flapping network.
+ */
 const recovery: Backoff = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
-/** Decides whether this node is degraded. If a fault returns within 20 minutes, the node must be well twice as long as before. */
+/**
+ * Decides whether this node is degraded. If a problem returns within 20 minutes, the node must stay healthy for twice
+ * as long as before.
+ */
 export class Degradation {
   /** Set while the node is degraded. */
   cause: DegradationCause | undefined;
@@ -56,7 +65,8 @@ export class Degradation {
     { slowSyncs, syncMs, listPeerSyncsMs, silencesMs }: Symptoms,
     now: MonotonicMs,
   ): DegradationCause | undefined {
-    // The silence of one peer may be its own fault. But a long cut ends the links, and lasts until a peer is heard.
+    // A single silent peer may itself be the problem. But a long partition ends the links, so `cut-off` lasts until
+    // something is received from a peer.
     const isTelling = silencesMs.length >= 2 || this.cause === 'cut-off';
     if (isTelling && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
     if (slowSyncs === this.#slowSyncs) return undefined;
@@ -65,15 +75,19 @@ export class Degradation {
   }
 }
 
-/** The time of its syncs that a node tells the others, or 0 for a fast disk. It ignores small changes, because each one is sent to all nodes. */
+/**
+ * The fsync time that a node announces to the others, or 0 for a fast disk. It ignores small changes, because each one
+ * is sent to all nodes.
+ */
 export function chooseAnnouncedMs(syncMs: number, announcedMs: number): number {
   if (syncMs < 1.5 * announcedMs && announcedMs < 1.5 * syncMs) return announcedMs;
   return syncMs < announcedMsMin ? 0 : Math.round(syncMs);
 }
 
 /**
- * The degraded ones among the nodes that can hold some data. There are none unless the others can do without them: these must be a majority,
- * and one machine or zone must not get all disks of a record. Each of `places` names such a place of a node.
+ * Chooses the degraded nodes to avoid among those that can hold some data. There are none unless the healthy nodes can
+ * do without them: these must be a majority, and must not all be on one machine or in one zone if the full set is not.
+ * Each function of `places` returns such a place for a node.
  */
 export function chooseAvoided(
   replicas: readonly string[],

@@ -5,7 +5,11 @@ import { SlotContents } from './slot-contents.js';
 import type { Following, Incoming, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
-/** What a node does as the follower of another one. It keeps what it has until it has all of the new records, because the owner can die during the transfer. */
+/**
+ * The follower's side of replication: receives a slot's records and changes from its owner, and acknowledges them once
+ * they are stored. A follower keeps its old records until it has all of the new ones, because the owner can die during
+ * the transfer.
+ */
 export class Followings {
   readonly #context: RoleContext;
 
@@ -13,7 +17,10 @@ export class Followings {
     this.#context = context;
   }
 
-  /** An owner asks this node to keep the replica. The caller has made sure that the term is not too old. */
+  /**
+   * Handles `follow`, with which an owner makes this node a follower. The caller has checked that the term is not too
+   * old.
+   */
   begin(slot: SlotState, owner: string, { term, attempt }: { readonly term: Term; readonly attempt: number }): void {
     const { effects, now, limits } = this.#context;
     invariant(slot.ownership === undefined && slot.question === undefined, 'a follower that neither owns nor asks');
@@ -32,9 +39,9 @@ export class Followings {
     const { attempt, index, history, number, keep } = message;
     if (index === 0) following.incoming = { attempt, records: new Map(), nextIndex: 0, number };
     const { incoming } = following;
-    // What was lost on the way is noticed here. The owner starts again, because no `held` comes.
+    // A lost chunk or change is detected here. The owner restarts the transfer, because no `held` arrives.
     if (incoming?.number !== number || !addPiece(this.#context, slot, incoming, message)) return;
-    // Only the last piece has a history. One without a term is malformed, because no change could follow it.
+    // Only the last chunk has a history. A history without a term is malformed, because no change could follow it.
     if (history?.newest === undefined || (keep && !history.equals(slot.contents.history))) return;
     this.#context.replace(
       slot,
@@ -67,31 +74,37 @@ export class Followings {
     }
   }
 
-  /** An owner does not need the records of this node. */
+  /** Handles `forget`: an owner does not need this node's records. */
   onForget(slot: SlotState, { term, attempt, history }: ForgetMessage): void {
     const { following, contents } = slot;
     if (slot.ownership !== undefined || slot.question !== undefined) return;
     if (following !== undefined && (compareTerms(following.term, term) || following.attempt - attempt) > 0) return;
     slot.following = undefined;
     if (compareTerms(contents.history.newest?.term ?? term, term) > 0) {
-      // A later owner may count on these records. If there is none, the sender begins a later term.
+      // A later owner may rely on these records. If there is none, the refusal makes the sender begin a later term.
       this.#context.effects.send(term.node, { kind: 'refused', slot: slot.index, term: slot.promised ?? term });
     } else if (history.covers(contents.history)) this.#context.replace(slot, new SlotContents());
     else slot.offerAt = 0;
   }
 
-  /** Tells the owner what this node has. A replica does it rarely, in case the owner has chosen another node and the message was lost. */
+  /**
+   * Reports this node's history to the owner with `holding`. A follower repeats that rarely, in case the owner has
+   * chosen another node and its `forget` was lost.
+   */
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
     const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
-    // The long pause of a replica ends when the tables name another owner, which may lack these records.
+    // A follower's long pause ends when the tables name another owner, which may be missing these records.
     if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
     slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
-  /** A node that has returned has thousands of empty slots to offer. Only one that leaves waits for the answers. */
+  /**
+   * The interval between offers of a node that is not a follower. It is longer for background slots, because a node
+   * that has returned has thousands of them to offer. Only a leaving node waits for the responses.
+   */
   #offerPauseMs(slot: SlotState): number {
     const { limits, ranking, self } = this.#context;
     return ranking.has(self) && this.#context.isBackground(slot) ? limits.askBehindMs : limits.offerMs;
@@ -108,7 +121,10 @@ export class Followings {
   }
 }
 
-/** Adds a piece to those that arrived before. Returns false if something is missing. */
+/**
+ * Adds a chunk to those that arrived before. Returns false if it is out of order, or names an unchanged record that
+ * this node does not have.
+ */
 export function addPiece({ memory }: RoleContext, slot: SlotState, incoming: Incoming, piece: RecordsMessage): boolean {
   if (incoming.attempt !== piece.attempt || incoming.nextIndex !== piece.index) return false;
   for (const key of piece.unchanged) {

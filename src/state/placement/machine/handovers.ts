@@ -3,20 +3,23 @@ import { hasAll, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Handover, Ownership, SlotState } from './slot-state.js';
 
-/** Handovers that share a limit. */
+/** Handovers that share a concurrency limit. */
 interface HandoverQueue {
-  /** Slots that stand still until the next owner asks, with the time when they began. */
+  /** Slots that hold their calls back until the next owner sends `ask`, with the time when their handover began. */
   readonly running: Map<SlotState, number>;
+  /** Slots whose next owner is in sync, and that wait for a place in `running`. */
   readonly ready: Set<SlotState>;
 }
 
 /**
- * Gives slots to the nodes that should own them: the next owner becomes a complete replica first, then new calls are held back, running ones end, and
- * the next owner asks everybody. A slot for which other nodes have unknown records goes the same way, back to this node.
+ * Hands slots over to the nodes that should own them. First the next owner becomes an in-sync follower. Then new calls
+ * are held back, running ones end, and the owner releases the slot and sends `take`, so that the next owner starts its
+ * takeover. A slot of which other nodes have unknown records goes through the same steps, but returns to this node in a
+ * new term.
  */
 export class Handovers {
   readonly #context: RoleContext;
-  /** Slots with records never wait behind the empty ones, which are most. */
+  /** Slots with records have their own queue, so that they never wait behind the far more numerous empty ones. */
   readonly #filled: HandoverQueue = { running: new Map(), ready: new Set() };
   readonly #empty: HandoverQueue = { running: new Map(), ready: new Set() };
 
@@ -24,7 +27,10 @@ export class Handovers {
     this.#context = context;
   }
 
-  /** Begins a new term on this node. It does not queue, because calls would see records that are known to be incomplete. */
+  /**
+   * Releases a slot so that this node takes it over again in a new term. This bypasses the queues, because calls would
+   * otherwise see records that are known to be incomplete.
+   */
   renew(slot: SlotState, ownership: Ownership): void {
     if (ownership.handover === undefined) this.#begin(slot, ownership, undefined);
     else ownership.handover.to = undefined;
@@ -45,18 +51,20 @@ export class Handovers {
     return false;
   }
 
-  /** Begins the handover of a slot out of turn, if the next owner is ready. */
+  /** Begins the handover of a slot ahead of the queue, if the next owner is in sync. */
   hurry(slot: SlotState): void {
     this.#start(slot, this.#filled);
   }
 
-  /** The next owner asks, or the slot was lost: another handover can begin. */
+  /**
+   * Frees the slot's place for another handover. Called when the next owner sends `ask`, or the handover has failed.
+   */
   ended(slot: SlotState): void {
     if (this.#filled.running.delete(slot)) this.#startReady(this.#filled);
     if (this.#empty.running.delete(slot)) this.#startReady(this.#empty);
   }
 
-  /** A slot with a long call, or a lost `take`, must not delay the other slots. */
+  /** Frees the places of slow handovers, so that a long call or a lost `take` does not delay the other slots. */
   tick(): void {
     const { now, limits } = this.#context;
     for (const { running } of [this.#filled, this.#empty]) {
@@ -83,7 +91,7 @@ export class Handovers {
     this.#begin(slot, ownership, to);
   }
 
-  /** The first node in rank, if it has the records. An owner that leaves also takes a later node instead of a silent one. */
+  /** The node to hand a slot to: the first in rank, if it is in sync. An owner that is leaving skips silent nodes. */
   #findTarget(slot: SlotState, ownership: Ownership): string | undefined {
     const { ranking, self, now, view, settings } = this.#context;
     const { followers, strict } = ownership;
@@ -92,7 +100,7 @@ export class Handovers {
     const target = ranking
       .orderOf(slot.index)
       .find(({ name, isCopyOnly }) => isCopyOnly !== true && (stays || followers.get(name)?.isSilent !== true));
-    // Without a lease it would not ask for the slot, and nobody would serve meanwhile.
+    // Without a lease the target would not take the slot over, and no node would serve it meanwhile.
     if (target === undefined || (settings.lease && view.mayLackLease(target.name, now))) return undefined;
     // Calls are held back from here on, and must not wait for a transfer.
     return hasAll(ownership, followers.get(target.name)) ? target.name : undefined;

@@ -1,18 +1,18 @@
 import type { NodeId } from '../../../base/ids.js';
 import { compareTerms, type Term, type Version } from './term.js';
 
-/** One term of a history, and the last of its changes that is contained. */
+/** One term of a history, and the number of the last of its changes that the history contains. */
 export interface HistoryEntry {
   readonly term: Term;
   readonly last: number;
 }
 
 /**
- * Which changes the records of a slot contain: for each term all of them up to a number. It tells whether a record that is missing was deleted or
- * never seen, so that complete replicas need no marks for deleted records. It never changes; each method returns a new one.
+ * Describes which changes the records of a slot contain: for each term, all changes up to a number. It shows whether a
+ * missing record was deleted or never seen, so that complete replicas need no tombstones. A history is immutable.
  */
 export class History {
-  /** The oldest term first. */
+  /** The terms, oldest first. */
   readonly entries: readonly HistoryEntry[];
 
   constructor(entries: readonly HistoryEntry[] = []) {
@@ -23,12 +23,12 @@ export class History {
     return this.entries.at(-1);
   }
 
-  /** True for the records of a damaged data directory, see `damagedHistory`. */
+  /** True for the records of a corrupt data directory, see `damagedHistory`. */
   get isDamaged(): boolean {
     return this.newest?.term.counter === 0;
   }
 
-  /** The last number of a term that is contained; 0 if there is none. */
+  /** The number of the last change of a term that this history contains; 0 if there is none. */
   lastOf(term: Term): number {
     for (let index = this.entries.length - 1; index >= 0; index -= 1) {
       const entry = this.entries[index];
@@ -42,20 +42,20 @@ export class History {
   }
 
   /**
-   * True if nothing is in `other` that is not contained here. Its last change decides: each change includes all that its owner had, and a merge
-   * counts as a change.
+   * True if this history contains all changes of `other`. Checking the last one is enough: each change includes all
+   * that its owner had, and a merge counts as a change.
    */
   covers(other: History): boolean {
     const latest = other.entries.findLast(({ last }) => last > 0);
     return latest === undefined || this.lastOf(latest.term) >= latest.last;
   }
 
-  /** True if both contain the same changes. */
+  /** True if both histories contain the same changes. */
   equals(other: History): boolean {
     return this.covers(other) && other.covers(this);
   }
 
-  /** Adds changes of a term. */
+  /** Returns a history that also contains the changes of `term` up to `last`. */
   with(term: Term, last: number): History {
     const { newest } = this;
     const order = newest === undefined ? -1 : compareTerms(newest.term, term);
@@ -66,7 +66,7 @@ export class History {
     return this.join(new History([{ term, last }]));
   }
 
-  /** Contains what either of them does. Only the newest terms are kept, and no past term without a change. */
+  /** Returns the union of both histories. It retains only the newest terms, and no past term without a change. */
   join(other: History): History {
     const entries = this.entries.map(({ term, last }) => ({ term, last: Math.max(last, other.lastOf(term)) }));
     for (const entry of other.entries) if (!this.#has(entry.term)) entries.push(entry);
@@ -80,7 +80,9 @@ export class History {
   }
 }
 
-/** Below 0 if `left` ends in an older term, or earlier in the same one. */
+/**
+ * Compares two histories by their newest entries. Below 0 if `left` ends in an older term, or earlier in the same one.
+ */
 export function compareNewest({ newest: left }: History, { newest: right }: History): number {
   if (left === undefined || right === undefined) return Number(left !== undefined) - Number(right !== undefined);
   return compareTerms(left.term, right.term) || left.last - right.last;
@@ -90,12 +92,12 @@ export function compareNewest({ newest: left }: History, { newest: right }: Hist
 export const noHistory: History = new History();
 
 /**
- * The history of records that a damaged data folder has left. It contains no change of any owner, so no missing record counts as deleted. Its only
- * change is in no other history, so the next owner collects the records.
+ * The history of the records that are left in a corrupt data directory. It contains no change of any owner, so no
+ * missing record counts as deleted. Its only change is in no other history, so the next owner collects the records.
  */
 export function damagedHistory({ name, epoch }: NodeId): History {
   return new History([{ term: { counter: 0, node: name, epoch }, last: 1 }]);
 }
 
-/** Terms that a history keeps. With fewer, deleted records could return after a partition; nothing would be lost. */
+/** Max terms in a history. With too few, deleted records could return after a partition, but nothing would be lost. */
 export const historyTermsMax = 32;

@@ -1,17 +1,22 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * The lease of a node. Another node confirms that it still sees this one; for half a second from the moment of the question nobody else can become the
- * owner of its slots, because a new owner needs the promise of that other node, which waits until the leases that it gave are over.
+ * The lease under which a node serves its slots. Another node grants it by confirming that it still sees this one. For
+ * `leaseMs` from when the request was sent, no other node can take the slots over: a new owner needs the promise of the
+ * grantor, which waits until the leases that it granted have expired.
  *
- * `doubtful`: the lease has ended, so owners do not answer. `stale`: it ended so long ago that others may have taken the slots. Only a node that has seen
- * this one all the time can say that they did not. So a busy node keeps its slots, and does not add load by taking them again. `over`: it gives them up.
+ * - `valid`: the owner may respond.
+ * - `doubtful`: the lease has expired, so the owner does not respond. Any node can renew it.
+ * - `stale`: it expired so long ago that others may have taken the slots. Only a node that has seen this one all the
+ *   time can renew it. This lets a busy node keep its slots, instead of adding load by taking them over again.
+ * - `over`: the node releases its slots.
  */
 export class Lease {
-  /** The start of the question whose answer came last. */
+  /** When the newest request that was granted was sent. The lease counts from then. */
   #heldFrom: number;
   #isAlone = false;
   #giver: string | undefined;
+  /** When each recent request was sent, by its number. */
   readonly #questions = new Map<number, MonotonicMs>();
   #next = 1;
 
@@ -26,7 +31,10 @@ export class Lease {
     return ageMs < overMs ? 'stale' : 'over';
   }
 
-  /** Returns the nodes to ask now, and the number of the question. The last giver comes first; all are asked when the last answered one is older than `lateMs`. */
+  /**
+   * Begins a lease request, and returns its number and the nodes to send it to. That is only the last grantor, or all
+   * present nodes if the lease is older than `lateMs`.
+   */
   ask(
     now: MonotonicMs,
     present: ReadonlyMap<string, number>,
@@ -41,17 +49,20 @@ export class Lease {
     return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
   }
 
-  /** When a question was sent; `undefined` if that is too long ago. */
+  /** When a request was sent; `undefined` if that is too long ago. */
   sentAtOf(question: number): MonotonicMs | undefined {
     return this.#questions.get(question);
   }
 
-  /** A node has seen this one for `seenMs` without a break. If a stale lease is older than that, it is over. */
+  /**
+   * Ends a stale lease if it is older than `seenMs`, the time for which another node has seen this one without
+   * interruption.
+   */
   checkWitness(seenMs: number, now: MonotonicMs): void {
     if (this.stateAt(now) === 'stale' && seenMs < now - this.#heldFrom) this.#heldFrom = Number.NEGATIVE_INFINITY;
   }
 
-  /** An answer came. The lease counts from its question. */
+  /** Renews the lease from the time when the granted request was sent. */
   granted(question: number, giver: string): void {
     const sentAt = this.#questions.get(question);
     if (sentAt === undefined) return;
@@ -59,13 +70,13 @@ export class Lease {
     if (sentAt > this.#heldFrom) this.#heldFrom = sentAt;
   }
 
-  /** A node that is alone needs no lease. When another one comes, it has the time of one lease to ask. */
+  /** A node that is alone needs no lease. When another node appears, it has one lease period to request one. */
   setAlone(isAlone: boolean, now: MonotonicMs): void {
     if (this.#isAlone) this.#heldFrom = now;
     this.#isAlone = isAlone;
   }
 
-  /** The slots were given up. The next answer counts again. */
+  /** Resets the lease after the slots were released, so that any node can grant the next one. */
   restart(now: MonotonicMs): void {
     this.#heldFrom = now - leaseMs;
   }
@@ -73,8 +84,9 @@ export class Lease {
 
 /** How long a lease lasts. */
 export const leaseMs = 500;
-/** For this time after the end of a lease, any node can renew it. */
+/** For this long after a lease has expired, any node can renew it. */
 export const doubtMs = 1000;
+/** The age at which a lease is over even without a response. */
 const overMs = 10_000;
-/** How often a node asks for its lease. */
+/** Interval between lease requests. */
 export const leaseAskMs = 200;

@@ -2,20 +2,21 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import type { SlotEnd } from '../folder-contract.js';
 import type { Source } from './slot-sources.js';
 
-/** How far some members are in a slot; `undefined` if a member does not say. */
+/** The newest change of a slot on each outsider; `undefined` for one that has not responded. */
 export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
 
 /**
- * The living members with a data folder that have not joined a role. Their promises say nothing of their disks, and the records of the others may
- * be too old to name them. So they are asked for a strict slot whose replicas the registry does not know, or have all restarted.
+ * Queries the outsiders of a role: the live members with a data directory that have not joined it. Their promises say
+ * nothing about their disks, and the records of the others may be too old to name them. So they are queried for a
+ * strict slot whose replicas are unknown to the registry, or have all restarted.
  */
 export interface Outsiders {
-  /** True while an answer is probably on its way. */
+  /** True while a response is probably still in flight. */
   areAwaited(now: MonotonicMs): boolean;
   endsOf(slot: number, now: MonotonicMs): OutsideEnds;
 }
 
-/** The members that may have later changes than the chosen nodes. */
+/** The outsiders that may have later changes than the chosen nodes. */
 export function findAhead(outside: OutsideEnds, chosen: readonly Source[]): readonly string[] {
   const isReached = ([counter, last]: SlotEnd): boolean =>
     chosen.some(([, { newest }]) => ((newest?.term.counter ?? 0) - counter || (newest?.last ?? 0) - last) >= 0);

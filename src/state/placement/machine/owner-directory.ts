@@ -1,16 +1,16 @@
-/** An owner of a slot, as its table says. */
+/** An owner of a slot and the counter of its term, according to its rows in the placement table. */
 export interface KnownOwner {
   readonly node: string;
   readonly counter: number;
 }
 
-/** Who owns which slots of a role, by the tables of the other nodes. */
+/** The owners of the slots of a role, according to the other nodes' rows in the placement table. */
 export class OwnerDirectory {
-  /** Grows with each change. */
+  /** Incremented with each update of the directory. */
   revision = 0;
   /** The owners of each slot; more than one only for a moment, or when two halves of a cluster have just met. */
   readonly #owners: (readonly KnownOwner[])[];
-  /** The highest counter that was seen for each slot, also of nodes that are gone. */
+  /** The highest term counter that was seen for each slot, including those of nodes that are gone. */
   readonly #highest: Float64Array;
   /** The revision at which the owners of each slot last changed. */
   readonly #changedAt: Float64Array;
@@ -21,7 +21,10 @@ export class OwnerDirectory {
     this.#changedAt = new Float64Array(slots);
   }
 
-  /** A part of a node's table: the counters of its terms for the slots from `start` on; 0 for slots that it does not own. */
+  /**
+   * Applies one row of a node: the counters of its terms for the slots from `start` on; 0 for slots that it does not
+   * own.
+   */
   set(node: string, start: number, counters: readonly number[]): void {
     this.revision += 1;
     for (let offset = 0; offset < counters.length; offset += 1) {
@@ -41,7 +44,7 @@ export class OwnerDirectory {
     }
   }
 
-  /** The slots that have other owners than at a revision. */
+  /** The slots whose owners have changed since a revision. */
   changedSince(revision: number): readonly number[] {
     const slots: number[] = [];
     if (revision === this.revision) return slots;

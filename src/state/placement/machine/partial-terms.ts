@@ -1,7 +1,7 @@
 import { compareNewest, type History } from './history.js';
 import { compareTerms, isPartialTerm, type Term } from './term.js';
 
-/** True if the newest of these histories began without earlier records, and none of the others brings them. */
+/** True if the newest of these histories began without earlier records, and none of the others supplies them. */
 export function staysPartial(histories: readonly History[]): boolean {
   const newest = histories.reduce((left, right) => (compareNewest(left, right) < 0 ? right : left));
   return endsPartial(newest) && !histories.some((other) => completes(other, newest));
@@ -13,7 +13,9 @@ export function completes(other: History, partial: History): boolean {
   return other.newest.last === 0 || !partial.covers(other);
 }
 
-/** The counter of the term from which on the owners up to `term` lacked earlier records; 0 if they lacked none. */
+/**
+ * The counter of the first term in the run of partial terms that ends with `term`; 0 if no earlier records are missing.
+ */
 export function partialSince(history: History | undefined, term: Term): number {
   if (!isPartialTerm(term) || (history !== undefined && !endsPartial(history))) return 0;
   let since = term.counter;
@@ -25,7 +27,7 @@ export function partialSince(history: History | undefined, term: Term): number {
   return since;
 }
 
-/** True if the last owner of these records lacked earlier ones. */
+/** True if the newest term of a history is partial: its owner was missing earlier records. */
 export function endsPartial({ newest }: History): boolean {
   return newest !== undefined && isPartialTerm(newest.term);
 }

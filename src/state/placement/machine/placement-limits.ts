@@ -1,46 +1,58 @@
-/** Times and sizes of the state machine. */
+/** Timeouts and size limits of the placement state machine. */
 export interface PlacementLimits {
-  /** An owner without an answer is asked again after this time. */
+  /** Interval at which a node repeats `ask` to nodes that have not promised. */
   readonly askAgainMs: number;
-  /** The same for a node that has not read that far, and the time after which the replica of a background slot is silent. */
+  /**
+   * Replaces `askAgainMs` for a node that is behind in reading its messages. Also the time after which the follower of
+   * a background slot counts as silent.
+   */
   readonly askBehindMs: number;
-  /** After a refusal, or when another node should take the slot, a node waits this long before it asks. */
+  /** How long a node waits before it starts a takeover, after a refusal or when another node should take the slot. */
   readonly backOffMs: number;
-  /** A replica that is silent for this time is joined by another one. */
+  /** Time without a response after which a follower counts as silent, and another one is added. */
   readonly silentMs: number;
-  /** Nodes that an owner asks to keep a replica in place of silent ones. */
+  /** Max additional followers that an owner uses in place of silent ones. */
   readonly sparesMax: number;
-  /** A transfer without progress for this time starts again. */
+  /** Time without progress after which a transfer restarts. */
   readonly restartMs: number;
-  /** Changes fail when nothing was confirmed for this time. */
+  /** Time without any confirmation after which the pending changes fail. */
   readonly confirmMs: number;
-  /** Longest wait for the nodes that the data folder names. */
+  /** Max wait after a restart for the nodes recorded in the data directory. */
   readonly restoreMs: number;
-  /** A node is given slots when it has served for this time. */
+  /** How long a new node must have served before it is given slots. */
   readonly settledMs: number;
-  /** Nodes that hold records without being owner or follower offer them this often. */
+  /** Interval at which a node that is neither owner nor follower offers its records to the owner. */
   readonly offerMs: number;
-  /** A follower tells its owner this often what it has. */
+  /** Interval at which a follower reports its history to the owner. */
   readonly copyOfferMs: number;
-  /** A handover that takes longer is given up; the owner goes on. */
+  /** Timeout of a handover. After it, the owner aborts the handover and keeps serving. */
   readonly handoverMs: number;
-  /** Slots that an owner hands over at the same time. */
+  /** Max slots that an owner hands over concurrently. */
   readonly handoversMax: number;
-  /** The same for slots without records, unless each needs a claim. They share messages and writes, and hold up no call. */
+  /**
+   * Max concurrent handovers of slots without records, unless each needs a claim. They share messages and disk writes,
+   * and hold up no call.
+   */
   readonly emptyHandoversMax: number;
-  /** Open questions of a node for background slots. The answers set the rate, so no queue grows on a node that is short of CPU. */
+  /**
+   * Max concurrent takeovers of background slots on one node. The responses set the rate, so no queue grows on a node
+   * that is short of CPU.
+   */
   readonly backgroundQuestionsMax: number;
-  /** Background slots of an owner that get a new follower or owner at the same time, for the same reason. */
+  /**
+   * Max background slots of an owner that get a new follower or owner concurrently, so that no queue grows on a node
+   * that is short of CPU.
+   */
   readonly backgroundMovesMax: number;
-  /** Slots that get new replicas in one tick, besides those with waiting changes. */
+  /** Max slots that get new followers in one tick, not counting those with pending changes. */
   readonly startsMax: number;
-  /** After this time a slot that began without its records counts as whole. */
+  /** Time after which a slot that began without its earlier records no longer counts as partial. */
   readonly partialMs: number;
-  /** Records are sent in pieces of this size. */
+  /** Size of the chunks in which records are sent. */
   readonly pieceBytes: number;
-  /** Bytes of pieces for one node that may wait for their acknowledgement. */
+  /** Max bytes of unacknowledged chunks for one node. */
   readonly windowBytes: number;
-  /** Changes of one slot that may wait for their confirmation. */
+  /** Max changes of one slot that wait for their confirmation. */
   readonly waitingMax: number;
 }
 

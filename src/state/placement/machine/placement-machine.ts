@@ -13,29 +13,42 @@ import { RoleContext, type RoleEffects, type RoleSettings } from './role-context
 import { RoleMachine } from './role-machine.js';
 import type { StrictLedger } from './strict-ledger.js';
 
-/** What the state machine of a node asks of its driver. Messages to one node arrive in order, or not at all. */
+/** Effects that the driver performs for `PlacementMachine`. Messages to one node arrive in order, or not at all. */
 export interface PlacementEffects {
   sendNode(node: string, message: NodeMessage): void;
   sendSlot(node: string, role: string, message: SlotMessage): void;
-  /** Something has happened, so a rest must end. */
+  /** There was activity, so the driver must return to ticking every `tickMs`. */
   woken?(): void;
 }
 
-/** The state machine of placement on one node: its roles, its lease, and the nodes that it sees. */
+/**
+ * The node-level state machine of placement, driven by `NodePlacement`. It holds what all roles share, and dispatches
+ * slot messages and ticks to each role's `RoleMachine`. It reads no clock and does no I/O.
+ *
+ * Its own job is leases. It grants them to the nodes that it sees (`ClusterView`), and requests its own every
+ * `leaseAskMs`. One request serves two purposes: any node's grant renews the node's `Lease` for the roles that are not
+ * strict, and each node's grant renews its entry in `ReplicaLeases` for the strict ones. When all roles are idle,
+ * `rest` lets the driver tick less often.
+ *
+ * Invariants:
+ * - A lease that is over is noticed before a slot message or a new grant is handled, so the roles release their slots
+ *   first.
+ * - A node that sends `ask` gets this node's view before the response, and again if the view changes soon afterwards.
+ */
 export class PlacementMachine {
   readonly view: ClusterView;
   readonly lease: Lease;
   readonly roles: Map<string, RoleMachine> = new Map();
   readonly #replicaLeases = new ReplicaLeases();
   readonly #effects: PlacementEffects;
-  /** The bytes of records that all roles may send, so that calls and events keep their speed while slots move. */
+  /** Rate limit for the record transfers of all roles, so that calls and events keep their speed while slots move. */
   readonly #budget: RateLimit;
-  /** Nodes that asked whether they may own a slot, with the time. They must know whom this node sees. */
+  /** Nodes that recently sent `ask`, with the time. They are notified when this node's view changes. */
   readonly #askers = new Map<string, MonotonicMs>();
   #leaseAskedAt = 0;
-  /** Nodes that have not answered the last question for a lease yet. */
+  /** Nodes that have not responded to the last lease request yet. */
   readonly #unanswered = new Set<string>();
-  /** The time that was planned from that question to the next one. */
+  /** The planned interval from the last lease request to the next one. It is longer while the node is idle. */
   #askPauseMs = leaseAskMs;
 
   constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
@@ -66,7 +79,7 @@ export class PlacementMachine {
     return new RoleMachine(context, this.#budget);
   }
 
-  /** The other nodes that are alive or suspect and take part in placement. */
+  /** Sets the other nodes that are alive or suspect and take part in placement. */
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     this.#checkLease(now);
     this.view.setPresent(nodes, now);
@@ -77,7 +90,7 @@ export class PlacementMachine {
     }
   }
 
-  /** A node left, failed, or has a new life. */
+  /** A node has left, failed, or restarted with a new epoch. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.#askers.delete(node);
     this.#replicaLeases.remove(node);
@@ -89,13 +102,13 @@ export class PlacementMachine {
     for (const role of this.roles.values()) role.reconnected(node, now);
   }
 
-  /** Called every `tickMs`, or after the time that `rest` has named. */
+  /** Called every `tickMs`, or after the delay that `rest` returned. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
     if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
-    // A timer is never exact, and the question must not slip to the next tick.
+    // Allow half a tick for timer jitter, so that the request does not slip to the next tick.
     if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs - tickMs / 2) this.#askLeases(now);
     for (const role of this.roles.values()) {
       role.context.throttle.beginTick(now);
@@ -104,8 +117,8 @@ export class PlacementMachine {
   }
 
   /**
-   * Called after a tick when nothing has happened for a while. Returns how long the next one may wait, or `undefined` if work is left.
-   * All leases stay valid during a rest, so no call waits for one.
+   * Called after a tick when there has been no activity for a while. Returns how long the next tick may be delayed, or
+   * `undefined` if work is left. All leases stay valid during that delay, so no call waits for one.
    */
   rest(now: MonotonicMs): number | undefined {
     if (!this.view.isReady) return undefined;
@@ -119,7 +132,7 @@ export class PlacementMachine {
     return pauseMs;
   }
 
-  /** Goes on after the effect `paused` of a role, unless the role has ended. */
+  /** Continues the work of a role after its effect `paused`, unless the role has ended. */
   proceed(role: string, now: MonotonicMs): void {
     this.#checkLease(now);
     this.roles.get(role)?.proceed(now);
@@ -134,7 +147,7 @@ export class PlacementMachine {
         return;
       }
       case 'leased':
-        // A lease that comes too late must not hide that the last one is over.
+        // Check first: a late grant must not hide that the previous lease is over.
         this.lease.checkWitness(message.seenMs, now);
         this.#checkLease(now);
         this.lease.granted(message.question, from);
@@ -149,7 +162,8 @@ export class PlacementMachine {
 
   receiveSlot(from: string, role: string, message: SlotMessage, now: MonotonicMs): void {
     this.#checkLease(now);
-    // Once for all questions of an item. An earlier message may have been lost.
+    // Send the view once for all `ask` messages of an item, and again for each item, because an earlier one may have
+    // been lost.
     if (message.kind === 'ask' && this.#askers.get(from) !== now) {
       this.#askers.set(from, now);
       this.#tellView(from);
@@ -159,7 +173,10 @@ export class PlacementMachine {
     else if (message.kind === 'ask') this.#answerWithoutRole(from, role, message, now);
   }
 
-  /** This node has no records of the role. It must know the owner's lease all the same. */
+  /**
+   * Responds to `ask` for a role that this node has not joined. It has no records of it, but may still have granted the
+   * old owner's lease.
+   */
   #answerWithoutRole(from: string, role: string, ask: SlotMessage & { readonly kind: 'ask' }, now: MonotonicMs): void {
     const { slot, term } = ask;
     const answer: SlotMessage = this.view.hasOpenLease(now)
@@ -168,7 +185,10 @@ export class PlacementMachine {
     this.#effects.sendSlot(from, role, answer);
   }
 
-  /** Strict roles need a lease of each of their nodes, and the others one of any node. */
+  /**
+   * Sends the next lease request. Strict roles need a lease from each of their nodes, and other roles one from any
+   * node.
+   */
   #askLeases(now: MonotonicMs): void {
     const { present } = this.view;
     const pauseMs = Math.min(this.#askPauseMs, now - this.#leaseAskedAt);
@@ -225,7 +245,7 @@ export class PlacementMachine {
   }
 }
 
-/** What a role consists of. `directory` says who owns which slots, and the driver keeps it up to date. */
+/** The inputs of `createRole`. `directory` says who owns which slots, and the driver keeps it up to date. */
 export interface RoleParts {
   readonly settings: RoleSettings;
   readonly effects: Omit<RoleEffects, 'send'>;
@@ -236,8 +256,14 @@ export interface RoleParts {
 /** How often the driver calls `tick`. */
 export const tickMs = 100;
 
-/** The same at rest, unless a role needs the short lease of the node. It leaves a second of the lease of a replica. */
+/**
+ * Tick interval of an idle node, unless a role needs the node's short lease. It leaves a margin of one second of a
+ * replica lease.
+ */
 const restMs = 500;
 
-/** A new owner starts within this time, or asks again. */
+/**
+ * How long a node that sent `ask` is notified of view changes. A new owner starts within this time, or sends `ask`
+ * again.
+ */
 const askerMs = 10_000;

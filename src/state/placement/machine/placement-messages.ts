@@ -2,31 +2,39 @@ import type { History } from './history.js';
 import type { StoredRecord } from './record-memory.js';
 import type { Term } from './term.js';
 
-/** What nodes tell each other about one slot. `attempt` numbers the transfers of a node, so that late pieces of an old one have no effect. */
+/**
+ * Messages between nodes about one slot. `attempt` numbers the transfers of a node, so that late chunks of an old one
+ * have no effect.
+ */
 export type SlotMessage =
-  /** May I own the slot in this term? */
+  /** Requests the receiver's promise that the sender may own the slot in `term`. */
   | { readonly kind: 'ask'; readonly slot: number; readonly term: Term }
-  /** Yes, and I refuse older terms from now on. This is what I have. */
+  /** Grants an `ask`: the sender refuses older terms from now on. `history` describes the records that it has. */
   | { readonly kind: 'promise'; readonly slot: number; readonly term: Term; readonly history: History }
-  /** No: I own it. */
+  /** Denies an `ask`, because the sender owns the slot in `term`. */
   | { readonly kind: 'mine'; readonly slot: number; readonly term: Term }
-  /** Ask again soon. */
+  /** Defers an `ask`, which should be repeated soon. */
   | { readonly kind: 'wait'; readonly slot: number; readonly term: Term }
-  /** No: I have promised a newer term. */
+  /** Denies a request, because the sender has promised the newer `term`. */
   | { readonly kind: 'refused'; readonly slot: number; readonly term: Term }
-  /** I ask in `term`. Has the owner of this earlier term lost your lease? */
+  /**
+   * Queries, for the takeover in `term`, whether the owner of the earlier term `owner` has lost the receiver's lease.
+   */
   | { readonly kind: 'oust'; readonly slot: number; readonly term: Term; readonly owner: Term }
-  /** Yes. */
+  /** Confirms an `oust`: the old owner has lost the sender's lease. */
   | { readonly kind: 'ousted'; readonly slot: number; readonly term: Term }
-  /** You should own the slot: ask everybody. */
+  /** Prompts the receiver to take the slot over. */
   | { readonly kind: 'take'; readonly slot: number }
-  /** A call waits for the slot, which has no owner. If you are the next one, take it before the others. */
+  /**
+   * A call is waiting for the slot, which has no owner. If the receiver is next in rank, it takes this slot over before
+   * the others.
+   */
   | { readonly kind: 'want'; readonly slot: number }
-  /** Send me all that you have. */
+  /** Requests all records that the receiver has of the slot. */
   | { readonly kind: 'collect'; readonly slot: number; readonly attempt: number }
-  /** Keep the replica. */
+  /** Makes the receiver a follower of the sender. */
   | { readonly kind: 'follow'; readonly slot: number; readonly term: Term; readonly attempt: number }
-  /** This is what I have. Attempt 0: and I am neither owner nor follower. */
+  /** Reports the sender's history to the owner. With attempt 0, the sender is neither owner nor follower. */
   | { readonly kind: 'holding'; readonly slot: number; readonly attempt: number; readonly history: History }
   | RecordsMessage
   /** The next changes of the owner, from number `from` on. */
@@ -37,13 +45,16 @@ export type SlotMessage =
       readonly from: number;
       readonly changes: readonly KeyChange[];
     }
-  /** I have everything up to this number. */
+  /** Acknowledges that the follower has stored all changes up to `number`. */
   | { readonly kind: 'held'; readonly slot: number; readonly attempt: number; readonly number: number }
-  /** I have this piece. */
+  /** Acknowledges a chunk of records. */
   | { readonly kind: 'got'; readonly slot: number; readonly attempt: number; readonly index: number }
   | ForgetMessage;
 
-/** You need not keep the records of this history. Term and attempt show whether a later `follow` has overtaken it. */
+/**
+ * Allows the receiver to delete the records that `history` covers. Term and attempt show whether a later `follow` has
+ * superseded this message.
+ */
 export interface ForgetMessage {
   readonly kind: 'forget';
   readonly slot: number;
@@ -52,20 +63,20 @@ export interface ForgetMessage {
   readonly history: History;
 }
 
-/** A piece of the records of a slot. */
+/** A chunk of the records of a slot. */
 export interface RecordsMessage {
   readonly kind: 'records';
   readonly slot: number;
   readonly attempt: number;
   readonly index: number;
-  /** The last change of the owner before this piece: shows whether one was lost between two pieces. */
+  /** The number of the owner's last change before this chunk. It reveals a change that was lost between two chunks. */
   readonly number: number;
   readonly records: readonly (readonly [key: string, record: StoredRecord])[];
   /** Keys of records that the receiver has already. */
   readonly unchanged: readonly string[];
-  /** Set in the last piece: what all pieces together contain. */
+  /** Set only in the last chunk: the history of all chunks together. */
   readonly history: History | undefined;
-  /** The receiver has all of it already and keeps what it has. */
+  /** True if the receiver already has all records, and should keep them. */
   readonly keep: boolean;
 }
 
@@ -75,11 +86,14 @@ export interface KeyChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** What nodes tell each other about themselves. */
+/** Messages between nodes that do not belong to a slot. */
 export type NodeMessage =
-  /** Do you see me? */
+  /** Requests a lease. `question` is the number of the request. */
   | { readonly kind: 'lease'; readonly question: number }
-  /** Yes, and for this long without a break. */
+  /** Grants a lease. `seenMs` is how long the sender has seen the receiver without interruption. */
   | { readonly kind: 'leased'; readonly question: number; readonly seenMs: number }
-  /** These nodes are present for me. Sent before the answer to `ask`, and when it changes soon afterwards. */
+  /**
+   * The nodes that are present for the sender. Sent before the response to `ask`, and again if they change soon
+   * afterwards.
+   */
   | { readonly kind: 'members'; readonly names: readonly string[] };

@@ -1,5 +1,6 @@
 /**
- * Messages between nodes. One item on a link has many of them; a message about a slot belongs to the role that was named last.
+ * Wire format of placement messages. One item on a link contains many messages; a message about a slot belongs to the
+ * role that was named last.
  *
  *     item        u8 version, messages until the end
  *     1 lease     varint question                    2 leased    varint question, varint ms
@@ -9,17 +10,21 @@
  *     14 refused  varint slot, term                  15 take     varint slot
  *     16 collect  varint slot, varint attempt        17 follow   varint slot, term, varint attempt
  *     18 holding  varint slot, varint attempt, history
- *     19 records  varint slot, varint attempt, varint index, varint number, u8 flags (1 last, 2 keep), varint count of terms, term each,
+ *     19 records  varint slot, varint attempt, varint index, varint number, u8 flags (1 last, 2 keep),
+ *                 varint count of terms, term each,
  *                 varint count, then for each record: text key, varint index of its term, varint number, block value;
  *                 varint count of unchanged keys, text each; [last] history
- *     20 change   varint slot, varint attempt, varint from, varint count, then for each: text key, u8 (0 deleted, 1 changed), [block value]
+ *     20 change   varint slot, varint attempt, varint from,
+ *                 varint count, then for each: text key, u8 (0 deleted, 1 changed), [block value]
  *     21 held     varint slot, varint attempt, varint number
  *     22 got      varint slot, varint attempt, varint index
  *     23 forget   varint slot, term, varint attempt, history
- *     24 oust     varint slot, term, term of the owner   25 ousted   varint slot, term
- *     26 want     varint slot; 24 to 26 only for nodes whose role row has a stance
+ *     24 oust     varint slot, term, term of the owner
+ *     25 ousted   varint slot, term                  26 want     varint slot
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
+ *
+ * Messages 24 to 26 are sent only to nodes whose role row has a `stance`; earlier releases do not know them.
  */
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { nodeNameBytesMax } from '../../../base/limits.js';
@@ -80,7 +85,7 @@ export function writeRole(writer: ByteWriter, role: string): void {
 
 /** Adds a message about a slot to an item. */
 export function writeSlotMessage(writer: ByteWriter, message: SlotMessage): void {
-  // These two are sent for each change.
+  // Fast path for the two messages that are sent for every change.
   if (message.kind === 'change' || message.kind === 'held') {
     writer.u8(message.kind === 'held' ? slotTags.held : slotTags.change);
     writer.varint(message.slot);
@@ -105,7 +110,7 @@ export interface ItemReceiver {
   slot(role: string, message: SlotMessage): void;
 }
 
-/** Reads an item. Returns false if it is malformed; the messages before the fault were passed on. */
+/** Reads an item. Returns false if it is malformed; the messages before the error have then been delivered. */
 export function readItem(reader: ByteReader, receiver: ItemReceiver): boolean {
   if (reader.u8() !== placementWireVersion) return false;
   let role: string | undefined;
@@ -127,24 +132,22 @@ export function readItem(reader: ByteReader, receiver: ItemReceiver): boolean {
   return isWhole(reader);
 }
 
-/** False after a fault. `remaining` does not show it. */
+/** False after a read error, which `remaining` does not show. */
 function isWhole(reader: ByteReader): boolean {
   return reader.ok;
 }
 
-/** See the format above. */
 export function writeTerm(writer: ByteWriter, { counter, node, epoch }: Term): void {
   writer.varint(counter);
   writer.text(node);
   writer.varint(epoch);
 }
 
-/** A malformed term makes the reader fail. */
+/** Reads a term. A malformed one makes the reader fail. */
 export function readTerm(reader: ByteReader): Term {
   return { counter: reader.varint(), node: reader.text(nodeNameBytesMax), epoch: reader.varint() };
 }
 
-/** See the format above. */
 export function writeHistory(writer: ByteWriter, { entries }: History): void {
   writer.varint(entries.length);
   for (const { term, last } of entries) {
@@ -153,7 +156,7 @@ export function writeHistory(writer: ByteWriter, { entries }: History): void {
   }
 }
 
-/** A malformed history makes the reader fail. */
+/** Reads a history. A malformed one makes the reader fail. */
 export function readHistory(reader: ByteReader): History {
   const count = readCount(reader, 4);
   if (count > historyTermsMax) reader.fail();
@@ -295,7 +298,7 @@ function readCount(reader: ByteReader, entryBytesMin: number): number {
   return 0;
 }
 
-/** Records of placement itself have the key of another record, with a prefix. */
+/** Max size of a key on the wire. Placement's internal records have the key of another record, with a prefix. */
 const wireKeyBytesMax = keyBytesMax + 64;
 const flagLast = 1;
 const flagKeep = 2;

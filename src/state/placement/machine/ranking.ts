@@ -6,15 +6,18 @@ export interface Candidate {
   readonly name: string;
   readonly host: string;
   readonly zone?: string | undefined;
-  /** False while it has just joined: then it keeps replicas if nobody else can, and owns slots if no other node is settled. */
+  /**
+   * False while the node is new. It then holds replicas only if no other node can, and owns slots only if no other node
+   * is settled.
+   */
   readonly isSettled: boolean;
-  /** It keeps replicas, and owns no slot. */
+  /** True if the node only holds replicas, and owns no slot. */
   readonly isCopyOnly?: boolean;
 }
 
 /**
- * The order in which nodes should own a slot, by rendezvous hashing (Thaler and Ravishankar, 1998): all nodes compute the same, and when one comes or
- * goes, only its own slots move.
+ * The order in which nodes should own a slot, by rendezvous hashing (Thaler and Ravishankar, 1998). All nodes compute
+ * the same order, and when a node joins or leaves, only its own slots move.
  */
 export class Ranking {
   readonly #candidates: readonly (Candidate & { readonly hash: number })[];
@@ -22,12 +25,15 @@ export class Ranking {
   readonly #hasOwner: boolean;
   readonly #orders = new Map<number, readonly Candidate[]>();
   readonly #firsts: (string | undefined)[] = [];
-  /** Few nodes have few orders, so thousands of slots share them, and the replicas that follow from them. */
+  /**
+   * The distinct orders. A few nodes have few permutations, so thousands of slots share each array, and the followers
+   * derived from it.
+   */
   readonly #sharedOrders = new Map<string, readonly Candidate[]>();
   readonly #copies = new Map<readonly Candidate[], { readonly owner: string; readonly nodes: readonly Candidate[] }>();
 
   constructor(candidates: readonly Candidate[]) {
-    // The name decides between equal scores.
+    // Sort by name, which breaks ties between equal scores.
     this.#candidates = candidates
       .toSorted((left, right) => (left.name < right.name ? -1 : 1))
       .map(({ name, host, zone, isSettled, isCopyOnly = false }) => ({
@@ -57,7 +63,7 @@ export class Ranking {
     return this.#candidates.length;
   }
 
-  /** The zone that all nodes are in. */
+  /** The zone of the nodes, if they are all in the same one. */
   get onlyZone(): string | undefined {
     return findOnlyZone(this.#candidates.map(({ zone }) => zone));
   }
@@ -82,7 +88,7 @@ export class Ranking {
     return this.#byName.has(node);
   }
 
-  /** True if this node may own slots; without a name, if there is such a node. */
+  /** True if `node` may own slots. Without an argument, true if any node may. */
   hasOwner(node?: string): boolean {
     return node === undefined ? this.#hasOwner : this.#byName.get(node)?.isCopyOnly === false;
   }
@@ -91,7 +97,7 @@ export class Ranking {
     return this.#byName.get(node)?.isSettled === false;
   }
 
-  /** The nodes of a slot, the one that should own it first. */
+  /** All nodes in rank order for a slot, beginning with the one that should own it. */
   orderOf(slot: number): readonly Candidate[] {
     const known = this.#orders.get(slot);
     if (known !== undefined) return known;
@@ -116,7 +122,10 @@ export class Ranking {
     return host !== this.#find(right)?.host || this.#candidates.every((one) => one.host === host);
   }
 
-  /** Nodes that can keep a replica beside `owner`, the best one first: one of each other zone, then of each other host, then the rest of these hosts, then its own host. */
+  /**
+   * The possible followers of `owner`, the best first: one node of each other zone, then one of each other host, then
+   * the remaining nodes of those hosts, then the nodes on the owner's host.
+   */
   copiesOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const known = this.#copies.get(order);
@@ -130,7 +139,7 @@ export class Ranking {
       else groups[hosts.has(one.host) ? 1 : 0].push(one);
       hosts.add(one.host);
     }
-    // `flat` is much slower.
+    // Use `concat`, because `flat` is much slower.
     const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2]);
     this.#copies.set(order, { owner, nodes });
     return nodes;
@@ -141,7 +150,10 @@ export class Ranking {
   }
 }
 
-/** The same for all roles and rankings. It has no gaps, so that it stays an array. */
+/**
+ * Cached hash of each slot number, shared by all roles and rankings. It is filled without holes, so that V8 keeps it a
+ * fast array.
+ */
 const slotHashes: number[] = [];
 
 function hashSlot(slot: number): number {

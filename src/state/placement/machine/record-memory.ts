@@ -1,12 +1,14 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Term, Version } from './term.js';
 
-/** A record with the change that wrote it. */
+/** The value of a record, with the version of the change that wrote it. */
 export interface StoredRecord extends Version {
   readonly value: Uint8Array;
 }
 
-/** A record whose value lies in a block of `RecordMemory`. A change reuses the object, which spares the garbage collector. */
+/**
+ * A record whose value lies in a block of `RecordMemory`. A change reuses the object, which reduces garbage collection.
+ */
 export class PackedRecord implements StoredRecord {
   term: Term;
   number: number;
@@ -23,7 +25,7 @@ export class PackedRecord implements StoredRecord {
     return this.block.subarray(this.start, this.start + this.length);
   }
 
-  /** This version, whatever later changes do. */
+  /** A snapshot of this version, which later changes do not affect. */
   copy(): PackedRecord {
     const copy = new PackedRecord(this.term, this.number);
     copy.length = this.length;
@@ -33,38 +35,41 @@ export class PackedRecord implements StoredRecord {
   }
 }
 
-/** Records, and the length of all their values. */
+/** A slot as the compaction sees it: its records, and the total length of their values. */
 interface RecordHolder {
   readonly contents: { readonly records: ReadonlyMap<string, PackedRecord>; readonly bytes: number };
 }
 
 /**
- * Keeps the values of a role in shared blocks, because an array of its own costs about 200 bytes for each value. Bytes in a block never change.
- * When half of them are out of use, the others are copied to new blocks, and the garbage collector frees the old ones.
+ * Packs the values of a role into shared blocks, because a separate array costs about 200 bytes for each value. Bytes
+ * in a block never change. When half of them are garbage, the live ones are copied to new blocks, and the garbage
+ * collector frees the old blocks.
  */
 export class RecordMemory {
   #block: Uint8Array = emptyBytes;
   readonly #isShared: ((key: string) => boolean) | undefined;
   readonly #shared = new Map<string, WeakRef<Uint8Array>>();
   #used = 0;
-  /** Bytes that were placed since the last compaction began, and since its last step. */
+  /** Bytes that were placed since the last compaction began. */
   #placedBytes = 0;
+  /** Bytes that were placed since the last compaction step. */
   #recentBytes = 0;
+  /** The slot at which the running compaction continues; `undefined` if none is running. */
   #nextSlot: number | undefined;
 
-  /** `isShared` says whether a key has the same value in every slot. Such a value is kept once. */
+  /** `isShared` says whether a key has the same value in every slot. Such a value is stored once. */
   constructor(isShared?: (key: string) => boolean) {
     this.#isShared = isShared;
   }
 
-  /** Copies the value. */
+  /** Creates a record with a copy of the value. */
   keep(key: string, term: Term, number: number, value: Uint8Array): PackedRecord {
     const record = new PackedRecord(term, number);
     this.fill(key, record, value);
     return record;
   }
 
-  /** Gives a record a copy of another value. */
+  /** Replaces the value of a record with a copy of `value`. */
   fill(key: string, record: PackedRecord, value: Uint8Array): void {
     record.length = value.length;
     record.start = 0;
@@ -122,7 +127,7 @@ export class RecordMemory {
 
 const blockBytes = 65_536;
 const packedBytesMax = 4096;
-/** A shorter value takes less memory than sharing it. */
+/** Min size of a shared value. A shorter one takes less memory than the bookkeeping for sharing it. */
 const sharedBytesMin = 256;
 const stepBytes = 2_000_000;
 /** Moving a record takes as long as copying this many bytes. */

@@ -5,27 +5,35 @@ import type { PackedRecord, RecordMemory } from './record-memory.js';
 import { SlotContents } from './slot-contents.js';
 import { compareTerms, compareVersions, type Term, type Version } from './term.js';
 
-/** Decides what stays of a record that several sides changed; whole sides come first, and among equals the newest. `undefined` deletes it. */
+/**
+ * Resolves a record that several sides changed. Complete sides come before partial ones, and among equals the newest
+ * comes first. Returning `undefined` deletes the record.
+ */
 export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8Array | undefined;
 
 /**
- * Where a node was lately. `majority` and `minority`: with more or with less than half of the nodes of the role. `alone`: it began without
- * records, and has served without knowing of any other node.
+ * On which side of a partition a node recently was. `majority` and `minority`: with more or with less than half of the
+ * nodes of the role. `alone`: it began without records, and has served without knowing of any other node.
  */
 export type Standing = (typeof standings)[number];
 
-/** In the order of their numbers in a row. */
+/** The standings, in the order of their numbers in a role row. */
 export const standings = ['unknown', 'majority', 'minority', 'alone'] as const;
 
-/** True for a node that began alone, beside nodes that were a cluster. Its records are never the earlier ones of that cluster. */
+/**
+ * True for a node that began alone, when it meets nodes that were a cluster. Its records never count as the earlier
+ * records of that cluster.
+ */
 export function isStranger(standing: Standing, all: readonly Standing[]): boolean {
   return standing === 'alone' && (all.includes('majority') || all.includes('minority'));
 }
 
 /**
- * Joins what several nodes have of a slot after they were separated. What only one side changed needs no decision: a record that the other side has
- * seen and lacks was deleted there. Records that both sides changed are kept side by side, and merged only at the end: a merged record is a
- * new one, and a third side that had deleted both of its origins would not know it.
+ * Merges the records that several nodes have of a slot after they were separated. A record that only one side changed
+ * needs no decision, and one that a side has seen but no longer has was deleted there.
+ *
+ * Conflicting versions are retained side by side, and merged only in `finish`. A merged record is a new version, which
+ * a third side that had deleted both originals would not recognize.
  */
 export class RecordUnion {
   #history: History = noHistory;
@@ -49,7 +57,7 @@ export class RecordUnion {
     this.#history = this.#history.join(history);
   }
 
-  /** The joined records, as the beginning of a new term. */
+  /** Resolves the conflicts, and returns the merged records as the beginning of a new term. */
   finish(term: Term, merge: MergeRecords, memory: RecordMemory): SlotContents {
     const records = new Map<string, PackedRecord>();
     const conflicts = new Map<string, readonly PackedRecord[]>();
@@ -58,13 +66,16 @@ export class RecordUnion {
       if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
       else conflicts.set(key, versions);
     }
-    // Joining counts as the first change, see `History.covers`.
+    // The merge counts as the first change of the term, see `History.covers`.
     const contents = new SlotContents(records, this.#history.with(term, this.#sides.length > 1 ? 1 : 0));
     for (const [key, versions] of conflicts) contents.change(key, merge(key, this.#toSides(versions)), memory);
     return contents;
   }
 
-  /** Of two sides that both began without earlier records, the one that began later lacks more. Among equals a minority comes after a majority. */
+  /**
+   * Orders conflicting versions for `merge`. Of two partial sides, the one that began later is missing more, and comes
+   * later. Among equals, a minority comes after a majority, and then the newer version comes first.
+   */
   #toSides(versions: readonly PackedRecord[]): readonly RecordSide[] {
     const all = this.#sides.map(({ standing }) => standing);
     const ranked = versions.map((record) => {
@@ -85,7 +96,7 @@ export class RecordUnion {
   }
 }
 
-/** The history of a damaged side does not tell this. */
+/** True if one version supersedes another of the same term. The history of a corrupt side does not show this. */
 function replaces(later: Version, earlier: Version): boolean {
   return later.number > earlier.number && compareTerms(later.term, earlier.term) === 0;
 }

@@ -1,35 +1,44 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 interface ReplicaLease {
-  /** The last question that the node answered, and when it was sent. */
+  /** The number of the last request that the node granted. */
   question: number;
+  /** When the last granted request was sent. The lease counts from then. */
   heldFrom: number;
-  /** All replicas on that node were begun after this time, or the node has seen this one from their beginning until then. */
+  /**
+   * Every replica on the node either began after this time, or the node has seen this one without interruption from the
+   * replica's beginning until this time.
+   */
   trustedAt: number;
-  /** Questions that a rest has left out since the last answer. */
+  /** The number of requests that this node skipped, because it was idle, since the last grant. */
   skipped: number;
   isLapsed: boolean;
-  /** Of the last answer. */
+  /** The round-trip time of the last grant. */
   roundTripMs: number;
 }
 
 /**
- * The leases that each other node has given to this one. The owner of a strict slot serves only with a lease of every listed replica. So one replica
- * can tell a new owner that the old one has stopped, long before its session in the registry ends.
+ * The leases that each other node has granted to this one. The owner of a strict slot serves only with a lease from
+ * every listed replica. So a single replica can assure a new owner that the old one has stopped, long before its
+ * session in the registry ends.
  */
 export class ReplicaLeases {
   readonly #leases = new Map<string, ReplicaLease>();
   #slowdown = 1;
 
   /**
-   * How many times longer than usual this node waits before it replaces a replica or repeats a question. If most nodes answer late, no spare would
-   * be faster, and the transfers and claims for it would keep the cluster slow after the cause has gone.
+   * The factor by which this node lengthens its waits before it replaces a replica or repeats a request. If most nodes
+   * respond late, no spare would be faster, and the transfers and claims for it would keep the cluster slow after the
+   * cause has gone.
    */
   get slowdown(): number {
     return this.#slowdown;
   }
 
-  /** Called before each question. The lower median leaves out a minority of sick nodes. A single other node may be sick itself. */
+  /**
+   * Updates `slowdown` before each request. The lower median ignores a minority of slow nodes. A single other node is
+   * ignored too, because it may be the slow one.
+   */
   adapt(): void {
     const times = Array.from(this.#leases.values(), ({ roundTripMs }) => roundTripMs).toSorted((a, b) => a - b);
     const medianMs = times.length < 2 ? 0 : (times[(times.length - 1) >> 1] ?? 0);
@@ -41,17 +50,26 @@ export class ReplicaLeases {
     return lease !== undefined && now - lease.heldFrom < replicaLeaseMs;
   }
 
-  /** True if a node has left many questions unanswered. Counting questions keeps a pause of this node from blaming the others. */
+  /**
+   * True if a node has not responded to many requests. Counting requests instead of time keeps a pause of this node
+   * from being blamed on the others.
+   */
   isLapsed(node: string): boolean {
     return this.#leases.get(node)?.isLapsed === true;
   }
 
-  /** True if a node that is asked for leases has not answered a question of this time or later. Messages keep their order, so it has not read that far. */
+  /**
+   * True if a node that is sent lease requests has not granted one that was sent at `sentAt` or later. Messages keep
+   * their order, so it has not read that far.
+   */
   isBehind(node: string, sentAt: MonotonicMs): boolean {
     return (this.#leases.get(node)?.heldFrom ?? sentAt) < sentAt;
   }
 
-  /** A question goes to a node. Returns true if its lease lapses now. The `skipped` ones count too, so that a rest does not delay that. */
+  /**
+   * Records a request to a node. Returns true if its lease lapses now. `skipped` requests count too, so that an idle
+   * node notices that just as early.
+   */
   asked(node: string, question: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
     const lease = this.#leases.get(node) ?? {
@@ -70,8 +88,8 @@ export class ReplicaLeases {
   }
 
   /**
-   * An answer came from a node that has seen this one for `seenMs`. `broken`: it may have let another node take the slots, so its replicas MUST begin
-   * again. `back`: the lease had lapsed.
+   * Records a grant of a node that has seen this one for `seenMs`. Returns `broken` if it may have let another node
+   * take the slots, so that its replicas MUST begin again; `back` if the lease had lapsed.
    */
   granted(
     node: string,
@@ -99,9 +117,12 @@ export class ReplicaLeases {
 
 /** How long the lease of a replica lasts. Nodes of all releases MUST agree on it. */
 export const replicaLeaseMs = 1500;
+/** The number of requests without a grant after which a lease lapses. */
 const questionsMax = 7;
-/** The usual limits suit round trips up to this time. */
+/** The default limits suit round trips up to this time. */
 const quickMs = 150;
 const slowdownMax = 10;
-/** For each question. Halves it in seven seconds, unless the node rests. */
+/**
+ * The factor by which `slowdown` decays with each request. That halves it in seven seconds, unless the node is idle.
+ */
 const slowdownDecay = 0.98;

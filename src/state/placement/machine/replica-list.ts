@@ -5,9 +5,9 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
 import type { SlotClaim } from './strict-ledger.js';
 
 /**
- * In a strict role, writes to the registry which nodes have every confirmed change. A failure shortens the list, but never below two nodes.
- * A replica that began again is listed again, because it may have forgotten a promise. `written` gets false if another node may have taken the slot.
- * Returns true if the list needs no change.
+ * In a strict role, writes to the registry which nodes have every confirmed change. A failure shortens the list, but
+ * never below two nodes. A replica that has begun again must be listed anew, because it may have forgotten a promise.
+ * `written` is called with false if another node may have taken the slot. Returns true if the list needs no change.
  */
 export function listReplicas(
   context: RoleContext,
@@ -25,12 +25,13 @@ export function listReplicas(
   if (copies.length > 0 && isSame(strict, copies)) return true;
   const replicas = [context.self, ...copies.map(({ node }) => node)];
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
-  // Without a follower the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
+  // Without a follower the old list stays. Reads then rely on the session alone, and the next owner waits for it to
+  // end.
   const claim: SlotClaim =
     copies.length === 0
       ? { ...entry, isLeased: false }
       : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
-  // Any listed replica can take over, also if the answer of the registry is lost.
+  // Any listed replica can take over, even if the registry's response is lost.
   invariant(
     copies.every((one) => hasAll(ownership, one)),
     'that a listed replica has every confirmed change',
@@ -40,8 +41,9 @@ export function listReplicas(
 }
 
 /**
- * Moves the claim of an owned slot to the current session, once there is one and no other claim is on its way. A new owner writes its claim before it
- * serves. So if the compare-and-set succeeds, nobody has served in between, and a node that is still asking will fail at its own.
+ * Moves the claim of an owned slot to the current session, once there is one and no other claim is being written. A new
+ * owner writes its claim before it serves. So if the compare-and-set succeeds, no other node has served in between, and
+ * a takeover in progress will fail at its own compare-and-set.
  */
 export function renewClaim(
   context: RoleContext,
@@ -81,7 +83,7 @@ function propose(
   });
 }
 
-/** The replicas for the list; `undefined` if a missing one is only a message away. */
+/** The followers to list; `undefined` if the list should wait for one that is about to be in sync. */
 function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, settings, trailing } = context;
   const answering = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
@@ -94,7 +96,10 @@ function chooseCopies(context: RoleContext, ownership: Ownership): readonly Foll
   return isSafe ? copies : [];
 }
 
-/** An owner that is partitioned may still reach the registry. Where changes must go on, it keeps the slot only to fill a new replica. */
+/**
+ * True if the owner may serve without an in-sync follower. A partitioned owner may still reach the registry, so with
+ * `needsTwoHosts`, where changes must continue, it keeps the slot only while it fills a new follower.
+ */
 function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: Ownership): boolean {
   if (settings.needsTwoHosts !== true) return true;
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));
