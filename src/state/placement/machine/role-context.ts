@@ -17,33 +17,33 @@ import { SlotThrottle, unthrottledSlotsMax } from './slot-throttle.js';
 import { type Follower, type Ownership, SlotState } from './slot-state.js';
 import type { StrictLedger } from './strict-ledger.js';
 
-/** What the state machine of a role asks of its driver. */
+/** Effects that the driver performs for the state machine of a role. */
 export interface RoleEffects {
-  /** The driver MUST encode the message at once: its records can change afterwards. */
+  /** Sends a message. The driver MUST encode it synchronously, because its records can change afterwards. */
   send(node: string, message: SlotMessage): void;
-  /** This node owns the slot, with all of its records. */
+  /** This node has become the owner of the slot, and has all of its records. */
   loaded(slot: number): void;
-  /** It does not own the slot any more. */
+  /** This node no longer owns the slot. */
   released(slot: number, reason: 'handed-over' | 'lost'): void;
-  /** Hold new calls back, and call `drained` when no call runs any more. */
+  /** Holds new calls back. The driver calls `drained` when no call is running any more. */
   drain(slot: number): void;
-  /** True while the module works on a call of the slot. */
+  /** True while the module is running a call of the slot. */
   isRunning?(slot: number): boolean;
-  /** Another owner takes the slot and will merge its records: write now what is only in memory. */
+  /** Writes the state that is only in memory, because another owner is about to take the slot and merge its records. */
   flush?(slot: number): void;
-  /** The handover was given up, or the replicas are listed: let calls run again. */
+  /** Lets calls run again, because the handover was aborted or the replicas are listed. */
   resume(slot: number): void;
   /** A record changed. */
   changed(slot: SlotState, key: string): void;
-  /** The slot has another history, and perhaps other records. */
+  /** The contents of the slot were replaced: it has another history, and perhaps other records. */
   replaced(slot: SlotState, old: SlotContents): void;
-  /** Runs a function when all changes so far survive a power failure; at once where nothing is stored. */
+  /** Runs a function when all changes so far would survive a power failure; synchronously if the role is not stored. */
   whenStored(run: () => void): void;
-  /** Work is left: call `proceed` after other events had their turn. */
+  /** Work is left. The driver calls `proceed` after other events have had their turn. */
   paused(): void;
-  /** Something has happened, so `tick` must come regularly for a while. */
+  /** There was activity, so the driver must call `tick` regularly for a while. */
   woken?(): void;
-  /** A strict slot goes on without replicas that are declared lost, and that may have had more changes. */
+  /** A strict slot continues without replicas that are declared lost, and that may have had more changes. */
   gaveUp?(nodes: readonly string[]): void;
   count(event: PlacementEvent): void;
 }
@@ -60,7 +60,11 @@ export type PlacementEvent =
   | 'no-holder'
   | 'handover-failed';
 
-/** What the parts of a role's state machine share. */
+/**
+ * The state that the parts of a role's state machine share: the slots, this node's view of the cluster, the settings
+ * and the effects. `PlacementMachine` creates it. The state machine changes the slots and its own bookkeeping; the
+ * driver (`HostedRole` and its helpers) keeps the fields about the mode and the role's nodes up to date.
+ */
 export class RoleContext {
   readonly slots: SlotState[];
   readonly view: ClusterView;
@@ -77,31 +81,36 @@ export class RoleContext {
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
-  /** Grows when a slot that was in order may need a change. */
+  /** Incremented when slots that were reconciled may need a change. See `Ownership.quietSince`. */
   revision = 0;
-  /** Before this time, only the slots that are due need a look. */
+  /** Until this time a tick checks only the slots that are due; then it scans all of them. */
   idleUntil: number = 0;
-  /** This node waits for the nodes that its data folder names, because they may have newer records. */
+  /** True while this node waits for the nodes recorded in its data directory, because they may have newer records. */
   isRestoring = false;
-  /** Some of them have not come. */
+  /** True if some nodes recorded in the data directory did not return in time after a restart. */
   missesMembers = false;
-  /** In a strict role with records: the nodes that may have some too, and are away. */
+  /** In a strict role with records: the absent nodes that may have records too. */
   absent: readonly string[] = [];
+  /** Queries the members with a data directory that have not joined the role. */
   outsiders: Outsiders | undefined;
-  /** Those of them that have kept a slot from getting an owner. */
+  /** The outsiders that have kept a slot from getting an owner, because they may have later changes. */
   readonly outsidersAhead: Set<string> = new Set();
-  /** This node leaves its slots to the others until its disk works again. */
+  /** True while this node leaves its slots to the others because its disk is failing. */
   isStandingBy = false;
-  /** A degraded node that no other node can replace. It gets all changes, but it is listed and awaited only if the other replica fails. */
+  /**
+   * A degraded follower that no other node can replace. It gets all changes, but it is listed and awaited only if the
+   * other follower fails.
+   */
   trailing: string | undefined;
-  /** Another node of the role differs in `strict`, and one of the two is about to change. */
+  /** True while another node of the role differs in `strict`, and one of the two is about to change. */
   isMixed = false;
+  /** On which side of a partition this node recently was. */
   standing: Standing = 'unknown';
   readonly sessionGap: SessionGap = new SessionGap();
-  /** The other nodes of the role. Those of earlier releases have no stance. */
+  /** The other nodes of the role. Those of earlier releases have no `stance`. */
   peers: ReadonlyMap<string, { readonly stance?: { readonly standing: Standing } }> = new Map();
   #attempts = 0;
-  /** On a node that stops: no handover is late before this time, so a long call can end. */
+  /** On a stopping node, no handover times out before this time, so that a long call can finish. */
   drainUntil = -Infinity;
 
   constructor(
@@ -137,7 +146,7 @@ export class RoleContext {
     return this.view.self.name;
   }
 
-  /** True if this node leaves, and the others are too few to go on with its slots. */
+  /** True if this node is leaving, and the other nodes are too few to take over its slots. */
   get isClosing(): boolean {
     const { ranking, settings, self } = this;
     return !ranking.has(self) && (ranking.size < (settings.confirmAlone ? 1 : 2) || !ranking.hasOwner());
@@ -150,7 +159,10 @@ export class RoleContext {
     return this.view.isReady && isAble && hasSession && !this.isStale;
   }
 
-  /** For a node without a session. Such a node shows itself as new. */
+  /**
+   * The state of the other nodes, as a node without a registry session sees it. They have no session either if they
+   * show themselves as new.
+   */
   get otherNodes(): OtherNodes {
     const { peers, ranking, replicaLeases, now } = this;
     const sinceAt = after(now, -answerMsMax);
@@ -165,21 +177,21 @@ export class RoleContext {
     return state === 'stale' || state === 'over';
   }
 
-  /** True if the work for this slot takes turns with that for the others; see `SlotThrottle`. */
+  /** True if the work for this slot is rate-limited by `SlotThrottle`. */
   isThrottled(slot: number): boolean {
     return this.ledger !== undefined && this.slots.length > unthrottledSlotsMax && !this.throttle.isWanted(slot);
   }
 
   /**
-   * True for one of thousands of empty slots that no call waits for. Its messages queue behind those of the others, so a late answer is
-   * normal, and repeating them would make all answers later still.
+   * True for a background slot: one of thousands of empty slots that no call is waiting for. Its messages queue behind
+   * those of the others, so a late response is normal, and repeating them would delay all responses further.
    */
   isBackground({ index, contents }: SlotState): boolean {
     const isLarge = this.ledger === undefined && this.slots.length > unthrottledSlotsMax;
     return isLarge && contents.records.size === 0 && !this.throttle.isWanted(index);
   }
 
-  /** True if no other node can have taken an owned slot, as far as the role asks for that. */
+  /** True if no other node can have taken an owned slot, as far as the role requires that guarantee. */
   isSure(ownership: Ownership, now: MonotonicMs): boolean {
     const { strict } = ownership;
     if (strict === undefined) {
@@ -187,7 +199,7 @@ export class RoleContext {
     }
     const { entry, listed, proposed } = strict;
     if (entry.session !== this.ledger?.session) return false;
-    // While a new list is on its way, the registry may have either of them.
+    // While a new list is being written, the registry may have either list.
     if (proposed !== undefined && !this.#hasLeases(ownership, proposed, now)) return false;
     return !entry.isLeased || (listed.length > 0 && this.#hasLeases(ownership, listed, now));
   }
@@ -196,18 +208,18 @@ export class RoleContext {
     return node === this.self ? this.standing : (this.peers.get(node)?.stance?.standing ?? 'unknown');
   }
 
-  /** True if a slot has gone on without its earlier records for so long that they would do more harm than good. */
+  /** True if a slot has continued without its earlier records for so long that they would do more harm than good. */
   hasOutgrown({ partialAt }: SlotState): boolean {
     return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
   }
 
-  /** An input has come that may concern every slot. */
+  /** Notes an input that may affect every slot, so the next tick scans all of them. */
   wake(now: MonotonicMs): void {
     this.idleUntil = 0;
     this.stayAwake(now);
   }
 
-  /** An input has come that concerns only the slots that are due. */
+  /** Notes an input that affects only the slots that are due. */
   stayAwake(now: MonotonicMs): void {
     this.now = now;
     this.effects.woken?.();
@@ -234,16 +246,16 @@ export class RoleContext {
   }
 }
 
-/** What the role's module chose. */
+/** The settings in effect for a role, derived from its module's definition. */
 export interface RoleSettings {
   readonly slots: number;
   readonly copies: 1 | 2 | 3;
-  /** False also in a strict role, which has the leases of its replicas. */
+  /** Whether owners need the node's lease. False in a strict role, which uses the leases of its replicas instead. */
   readonly lease: boolean;
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
   readonly needsTwoHosts?: boolean;
-  /** This node keeps replicas for the others, and owns no slot. */
+  /** This node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: boolean;
   readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;

@@ -19,8 +19,19 @@ import { compareTerms, type Term } from './term.js';
 import { Transfers } from './transfers.js';
 
 /**
- * The state machine of one role on one node: which slots it owns, who keeps their replicas, and where they should be. It reads no clock and sends nothing by
- * itself. The driver calls `tick` regularly and passes in what happens.
+ * The state machine of one role on one node: which slots it owns, who replicates them, and where they should move. It
+ * reads no clock and does no I/O. The driver (`HostedRole`, through `PlacementMachine`) passes in ticks, messages,
+ * writes and changes of the nodes.
+ *
+ * Each slot is idle, being taken over (`Takeovers`), owned (`Copies`, `Handovers`) or followed (`Followings`); see
+ * `SlotState`. This class dispatches the inputs to those parts, and reconciles each slot: `#care` does the next step
+ * that the slot needs, and leaves it due until it needs nothing more. A tick visits only the due slots, unless an input
+ * affects the whole role or the periodic full scan is due. Bulk work after a change of the nodes is throttled, so that
+ * calls do not wait behind it.
+ *
+ * Invariants:
+ * - A slot has at most one of `question`, `ownership` and `following`.
+ * - An owner releases its slot when another node owns it in a later term, or when its lease is over.
  */
 export class RoleMachine {
   readonly context: RoleContext;
@@ -32,9 +43,14 @@ export class RoleMachine {
   readonly #turns: TakeoverTurns;
   readonly #moves: BackgroundMoves;
   readonly #step = new StepBudget(() => this.context.effects.paused());
-  /** Slots that had an input since the last tick, or wait for something. Unless the whole role is concerned, a tick looks only at these. */
+  /**
+   * Slots that had an input since the last tick, or are waiting for something. Unless the whole role is affected, a
+   * tick visits only these. Each has `isDue` set.
+   */
   #due: SlotState[] = [];
+  /** The revision of the owner directory whose changes the last tick has seen. */
   #directoryRevision = 0;
+  /** The registry session at the last full scan. A different one causes another scan. */
   #session: string | undefined;
   /** The settings that came with the last candidates, as JSON. */
   #settings = '';
@@ -54,33 +70,37 @@ export class RoleMachine {
     this.#moves = new BackgroundMoves(context, (slot) => this.#care(slot));
   }
 
-  /** True if the last tick has left nothing to do. */
+  /** True if the last tick left nothing to do. */
   get isIdle(): boolean {
     const { now, idleUntil } = this.context;
     return now < idleUntil && this.#due.length === 0 && this.#transfers.isIdle && this.#moves.isIdle;
   }
 
-  /** The nodes that can own slots have changed. */
+  /** Sets the nodes that can own slots, and runs a tick. */
   setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
     const { context } = this;
     const isSame = context.ranking.isOf(candidates);
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
-    // Most updates from other nodes change neither. A strict slot also depends on their epochs and stances.
+    // Most updates from other nodes change neither ranking nor settings. A strict slot also depends on their epochs and
+    // stances.
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;
-    // This tick also ranks the nodes for every slot, so it begins fewer replicas.
+    // This tick also ranks the nodes for every slot, so it starts fewer followers.
     this.tick(now, context.limits.startsMax / 5);
   }
 
-  /** Something has changed that slots in order depend on. */
+  /** Makes the next tick reconcile all slots again, because something that they depend on has changed. */
   review(now: MonotonicMs): void {
     this.context.wake(now);
     this.context.revision += 1;
   }
 
-  /** Names the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their replicas, and no slot has fewer meanwhile. */
+  /**
+   * Sets the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their replicas
+   * instead, so that no slot has fewer meanwhile.
+   */
   avoid(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
     const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
@@ -98,7 +118,7 @@ export class RoleMachine {
     }
   }
 
-  /** Called ten times a second, unless it is idle. It looks at the slots only if something has happened, or may be due. */
+  /** Called ten times a second, unless the role is idle. It visits only the slots that had an input, or may be due. */
   tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
     const { context } = this;
     context.now = now;
@@ -110,8 +130,8 @@ export class RoleMachine {
     this.#turns.tick();
     const slots = this.#takeDue();
     const urgent = this.#queueBackground(slots);
-    // After a node has joined, thousands of slots need new replicas. Calls would wait if all of them began in one tick.
-    // A node that leaves has no time for that.
+    // After a node has joined, thousands of slots need new followers. Calls would be delayed if all of them started in
+    // one tick. A leaving node has no time to spread them out.
     if (context.ranking.has(context.self)) this.#careInTurns(urgent, copiesMax);
     else this.#careFilledFirst(urgent);
     this.#moves.tick();
@@ -119,7 +139,10 @@ export class RoleMachine {
     if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
-  /** Goes on after the effect `paused`. Slots without an owner come first, because calls wait for them. */
+  /**
+   * Continues the work after the effect `paused`. Slots without an owner come first, because calls are waiting for
+   * them.
+   */
   proceed(now: MonotonicMs): void {
     this.context.stayAwake(now);
     this.#step.beginStep();
@@ -127,13 +150,16 @@ export class RoleMachine {
     this.#transfers.tick();
   }
 
-  /** A call waits for a slot, so it does not wait for its turn. */
+  /** Exempts a slot from throttling, because a call is waiting for it. */
   want(slot: SlotState): void {
     this.context.throttle.want(slot.index);
     this.#lookAgain(slot);
   }
 
-  /** A call has come to a node that leaves. If the slot can move now, it does, and the call runs on the next owner. */
+  /**
+   * Called when a call arrives at a leaving node. If the slot can be handed over now, it is, and the call runs on the
+   * next owner.
+   */
   hurry(index: number, now: MonotonicMs): void {
     const { context } = this;
     const slot = context.slots[index];
@@ -143,7 +169,10 @@ export class RoleMachine {
     this.#handovers.hurry(slot);
   }
 
-  /** This node had no lease for so long that others may own its slots. Promises from before are void too. */
+  /**
+   * Releases all slots, because this node had no lease for so long that others may own them. The promises that it has
+   * collected are void too.
+   */
   leaseOver(now: MonotonicMs): void {
     if (!this.context.settings.lease) return;
     this.context.wake(now);
@@ -157,8 +186,8 @@ export class RoleMachine {
   }
 
   /**
-   * The disk of this node stores nothing, so a handover would wait for ever. It gives up all slots at once, and the next owners collect the
-   * records from its memory.
+   * Releases all slots immediately, because this node's disk is failing and a handover would wait forever. The next
+   * owners collect the records from its memory.
    */
   standBy(now: MonotonicMs): void {
     this.context.wake(now);
@@ -169,7 +198,7 @@ export class RoleMachine {
     }
   }
 
-  /** A node left the role, failed or has a new life. */
+  /** A node has left the role, failed, or restarted with a new epoch. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.context.wake(now);
     this.context.revision += 1;
@@ -185,7 +214,7 @@ export class RoleMachine {
     }
   }
 
-  /** A new link to a node: what was on its way over the old one may be lost. */
+  /** There is a new link to a node, so messages that were in flight on the old one may be lost. */
   reconnected(node: string, now: MonotonicMs): void {
     this.context.wake(now);
     this.#transfers.reset(node);
@@ -197,7 +226,7 @@ export class RoleMachine {
     }
   }
 
-  /** Says whether calls may be answered now. */
+  /** True if this node owns the slot and may respond to its calls now. */
   isServing(index: number, now: MonotonicMs): boolean {
     const ownership = this.context.slots[index]?.ownership;
     return ownership !== undefined && this.context.isSure(ownership, now);
@@ -209,8 +238,8 @@ export class RoleMachine {
   }
 
   /**
-   * Changes records of an owned slot; the values are copied. `done` gets the number of replicas when that is confirmed, or `undefined` if the slot is
-   * lost before.
+   * Changes records of an owned slot; the values are copied. `done` gets the number of replicas when the changes are
+   * confirmed, or `undefined` if the slot is lost first.
    */
   write(index: number, changes: readonly KeyChange[], done: WaitingChange['done'], now: MonotonicMs): void {
     const { slots, memory, effects } = this.context;
@@ -242,7 +271,7 @@ export class RoleMachine {
     return false;
   }
 
-  /** True if an answer may show the records of an owned slot at once. */
+  /** True if a response may reveal the records of an owned slot without waiting. */
   isConfirmed(index: number): boolean {
     const { slots, settings, ledger } = this.context;
     const slot = slots[index];
@@ -250,7 +279,7 @@ export class RoleMachine {
     return slot.ownership.confirmed >= slot.contents.number || (!settings.lease && ledger === undefined);
   }
 
-  /** No call of this slot runs any more. */
+  /** Called by the driver after the effect `drain`, when no call of the slot is running any more. */
   drained(index: number, now: MonotonicMs): void {
     this.context.stayAwake(now);
     const slot = this.context.slots[index];
@@ -273,7 +302,7 @@ export class RoleMachine {
       this.#copies.onHeld(slot, ownership, from, message);
       if (ownership.quietSince !== this.context.revision) this.#care(slot);
     } else if (message.kind === 'holding') {
-      // Replicas say regularly what they hold. That must not keep a node awake.
+      // Followers send `holding` periodically, which must not keep an idle node awake.
       if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
       this.#handovers.renew(slot, ownership);
     } else {
@@ -335,7 +364,7 @@ export class RoleMachine {
     }
   }
 
-  /** The slots that this tick must look at. */
+  /** Returns the slots that this tick must visit: the due ones, or all of them. */
   #takeDue(): readonly SlotState[] {
     const { slots, directory, ledger, limits, now, idleUntil } = this.context;
     for (const index of directory.changedSince(this.#directoryRevision)) this.#lookAgain(must(slots[index], 'a slot'));
@@ -354,15 +383,15 @@ export class RoleMachine {
     slot.isDue = true;
   }
 
-  /** Does what a slot needs now. It stays due until it needs nothing more. */
+  /** Reconciles a slot: does the step that it needs now. It stays due until it needs nothing more. */
   #care(slot: SlotState): void {
     const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
     if (!(slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet)) this.#lookAgain(slot);
   }
 
-  /** Returns the slots that cannot wait for their turn. */
+  /** Queues the background slots whose work can wait, and returns the others. */
   #queueBackground(slots: readonly SlotState[]): readonly SlotState[] {
-    // The last node of a role sends nothing.
+    // A closing node sends no messages for its slots, so there is nothing to batch.
     if (this.context.isClosing) return slots;
     const urgent: SlotState[] = [];
     for (const slot of slots) {
@@ -395,7 +424,7 @@ export class RoleMachine {
     for (const slot of empty) this.#care(slot);
   }
 
-  /** True for an owned slot that was in order until the nodes changed, and for which no change waits. */
+  /** True for an owned slot that was reconciled until the nodes changed, and has no pending change. */
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
@@ -404,6 +433,7 @@ export class RoleMachine {
     return ownership.waiting.length === 0 && this.#isInForce(slot, ownership);
   }
 
+  /** Reconciles an owned slot. Returns true if it needs no further visit. */
   #careOwned(slot: SlotState, ownership: Ownership): boolean {
     const { context } = this;
     if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.hasOutgrown(slot)) {
@@ -441,19 +471,22 @@ export class RoleMachine {
     this.#care(slot);
   }
 
-  /** False if another node has a later term, or if the session that the claim of a strict slot names is over. */
+  /** False if another node has a later term, or if the session named in the claim of a strict slot has ended. */
   #isInForce(slot: SlotState, ownership: Ownership): boolean {
     const session = ownership.strict?.entry.session;
     const hasSession = session === undefined || session === this.#session || session === this.context.ledger?.session;
     return hasSession && !this.#isReplaced(slot, ownership);
   }
 
-  /** A slot that has lost only its session goes on in the next one, with its term, its replicas and its waiting changes. */
+  /**
+   * Handles an owned slot that is no longer in force. If it has lost only its session, it continues in the next one
+   * with its term, followers and pending changes.
+   */
   #renewOrLose(slot: SlotState, ownership: Ownership): void {
     const { context } = this;
     const isKept = context.ledger?.session !== undefined || context.sessionGap.keepsSlots(context.now);
     const isMoving = ownership.handover !== undefined || !context.ranking.has(context.self);
-    // Only a release aborts a running method, which must not outlast the session.
+    // A running method must not outlast the session, and only releasing the slot aborts it.
     const isRunning = context.effects.isRunning?.(slot.index) === true;
     if (!isKept || isMoving || isRunning || this.#isReplaced(slot, ownership)) return this.#lose(slot, ownership);
     this.#failOverdue(ownership);
@@ -466,7 +499,7 @@ export class RoleMachine {
 
   #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
     const { directory, self, view } = this.context;
-    // Others accept the promise of an old owner only from the epoch that its claim names.
+    // Other nodes accept the promise of an old owner only from the epoch that its claim names.
     if (strict !== undefined && term.epoch !== view.self.epoch) return true;
     const other = directory.ownerOf(index);
     return (
@@ -474,6 +507,7 @@ export class RoleMachine {
     );
   }
 
+  /** Reconciles a slot that this node does not own. Returns true if it needs no further visit. */
   #careUnowned(slot: SlotState): boolean {
     const { directory, ranking, self, now, limits } = this.context;
     if (slot.carried.length > 0 && now - slot.askAt > limits.confirmMs) slot.failCarried();
@@ -491,10 +525,13 @@ export class RoleMachine {
     return slot.following?.owner === owner.node;
   }
 
-  /** Returns true if the slot waits for its turn, which needs no further look. Handovers have a limit of their own. */
+  /**
+   * Starts a takeover if the limits allow it. Returns true if `TakeoverTurns` has deferred the slot, so that it need
+   * not stay due. Handovers have a limit of their own.
+   */
   #takeOver(slot: SlotState): boolean {
     const { throttle, directory } = this.context;
-    // At the first start, nobody is served yet.
+    // A slot that never had an owner is not throttled, because at the first start no caller is being served yet.
     const isThrottled = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
     if ((isThrottled && !throttle.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
     if (!slot.isOffered && !this.#turns.take(slot)) return true;
@@ -516,7 +553,8 @@ export class RoleMachine {
   #onRefused(slot: SlotState, term: Term): void {
     this.#takeovers.onRefused(slot, term);
     const { ownership } = slot;
-    // Somebody was asked by another node, which then found that this one is the owner. A new term settles it.
+    // A node has promised a later term to another one, whose takeover then found that this node is the owner. A new
+    // term resolves that.
     if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
   }
 
@@ -551,7 +589,7 @@ export class RoleMachine {
     if (slot.promised !== undefined && compareTerms(slot.promised, message.term) > 0) {
       return effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
     }
-    // Two owners meet after a partition. What this one has only in memory must be in the merge too.
+    // Two owners meet after a partition. The state that this one has only in memory must be in the merge too.
     if (this.isServing(slot.index, now) && slot.ownership?.strict === undefined) effects.flush?.(slot.index);
     if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
     this.#takeovers.stop(slot);

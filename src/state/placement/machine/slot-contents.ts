@@ -4,17 +4,17 @@ import { type History, noHistory } from './history.js';
 import type { PackedRecord, RecordMemory } from './record-memory.js';
 import type { Term } from './term.js';
 
-/** The records of a slot and the changes that they contain. */
+/** The records of a slot, and the history of the changes that they contain. */
 export class SlotContents {
   readonly records: Map<string, PackedRecord>;
-  /** The length of all values. */
+  /** The total length of all values. */
   bytes: number;
   /** The term of the last change. */
   readonly #term: Term | undefined;
   #number = 0;
-  /** The history when it was last asked for. */
+  /** The history as of the last read of `history`. It is updated lazily, so that a change does not allocate one. */
   #history: History;
-  /** The hashes of the versions of all records, once `checksum` was read. */
+  /** The XOR of the version hashes of all records. Maintained only once `checksum` has been read. */
   #versions: number | undefined;
 
   /** `bytes` is the length of all values, if the caller knows it. */
@@ -44,7 +44,10 @@ export class SlotContents {
     return this.#number;
   }
 
-  /** Differs if a record is missing, is left over or has another version, and if the last change is another one. */
+  /**
+   * A checksum of the versions. It differs if a record is missing, is left over or has another version, or if the last
+   * change is another one.
+   */
   get checksum(): number {
     if (this.#versions === undefined) {
       this.#versions = 0;

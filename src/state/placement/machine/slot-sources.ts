@@ -1,10 +1,10 @@
 import { compareNewest, type History } from './history.js';
 import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.js';
 
-/** A node, and what it has of a slot. */
+/** A node, and the history of its records of a slot. */
 export type Source = readonly [node: string, history: History];
 
-/** The fewest nodes that have everything together; earlier ones are preferred. */
+/** Chooses the fewest nodes that together have all changes; earlier ones are preferred. */
 export function chooseSources(all: readonly Source[]): readonly Source[] {
   let chosen: Source[] = [];
   for (const source of all) {
@@ -16,8 +16,8 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
 }
 
 /**
- * The nodes that have the confirmed changes of a strict slot; none if they are not here. It is the replica with the most changes, because a
- * shortened file looks whole. Earlier nodes are preferred.
+ * Chooses the nodes that have the confirmed changes of a strict slot; none if they are absent. Normally that is the
+ * listed replica with the most changes, because a truncated file looks intact. Earlier nodes are preferred.
  */
 export function chooseStrictSources(
   all: readonly Source[],
@@ -35,14 +35,17 @@ export function chooseStrictSources(
     entries.find(({ term }) => term.counter === claim.listedIn)?.last ?? 0;
   const replicas = all.filter(([node, history]) => isReplica(claim, node, history));
   if (replicas.length > 0) return replicas.toSorted((left, right) => countOf(right) - countOf(left)).slice(0, 1);
-  // Each of them had every confirmed change, so together they lack only what all of them have lost.
+  // Each corrupt replica had every confirmed change, so their union is missing only what all of them have lost.
   const damaged = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
   if (damaged.length === claim.holders.length) return damaged;
   const isGivenUp = (node: string): boolean => ledger.isLost(node) || damaged.some(([name]) => name === node);
   return claim.holders.every(isGivenUp) ? chooseUnlisted(all) : [];
 }
 
-/** Each term began with all confirmed changes, so the latest one has them. A damaged node may have been in a later term still. */
+/**
+ * Chooses the sources when no list of replicas applies. Each term began with all confirmed changes, so the latest one
+ * has them. Corrupt nodes are added, because they may have been in an even later term.
+ */
 function chooseUnlisted(all: readonly Source[]): readonly Source[] {
   const latest = all.reduce((left, right) => (compareNewest(left[1], right[1]) < 0 ? right : left));
   return [latest, ...all.filter((source) => source !== latest && source[1].isDamaged)];

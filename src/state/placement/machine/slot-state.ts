@@ -8,37 +8,46 @@ import { SlotContents } from './slot-contents.js';
 import type { LedgerEntry } from './strict-ledger.js';
 import type { Term } from './term.js';
 
-/** What a node knows of one slot. Its times do not begin as 0, because V8 would rebuild every slot at the first time with a fraction. */
+/**
+ * The state of one slot on one node. At most one of `question`, `ownership` and `following` is set; with none, the slot
+ * is idle.
+ *
+ * Its times are not initialized to 0, because V8 would reshape every slot object when the first fractional time is
+ * stored.
+ */
 export class SlotState {
   readonly index: number;
   contents: SlotContents = new SlotContents();
   /** The newest term that this node has promised or seen. Older ones are refused. */
   promised: Term | undefined;
-  /** Set while this node asks the others. */
+  /** Set while this node is taking the slot over. */
   question: Question | undefined;
   /** Set while this node owns the slot. */
   ownership: Ownership | undefined;
-  /** Set while this node keeps the replica, or gets it. */
+  /** Set while this node is a follower, including while it is being filled. */
   following: Following | undefined;
-  /** Changes of the last term of this node that nobody has confirmed yet. They are confirmed in its next term. */
+  /**
+   * Unconfirmed changes of this node's last term. They are confirmed in its next term, or fail if another node takes
+   * the slot.
+   */
   carried: WaitingChange[] = [];
-  /** The next tick looks at it. */
+  /** True if the next tick will visit this slot. */
   isDue: boolean = false;
-  /** Not before this time does the node ask whether it may own the slot. */
+  /** The earliest time at which this node starts a takeover. */
   askAt: number = Number.NEGATIVE_INFINITY;
-  /** This node takes the slot, whatever its rank: another node said so, or it owned the slot until now. */
+  /** True if this node takes the slot whatever its rank: another node sent `take`, or this one owned it until now. */
   isOffered: boolean = false;
-  /** This node has left the slot to a node with more records. The next time it collects them itself. */
+  /** True if this node has left the slot to a node with more records. The next time it collects them itself. */
   wasPassedOn: boolean = false;
   /** The node that probably owns the slot while no table says so. */
   givenTo: string | undefined;
-  /** Not before this time does the node offer records again that it need not keep. */
+  /** The earliest time at which this node next reports its records to the owner with `holding`. */
   offerAt: number = Number.NEGATIVE_INFINITY;
-  /** Since when this node has records that began without earlier ones. */
+  /** Since when this node has had records of a partial term, which began without earlier records. */
   partialAt: MonotonicMs | undefined;
-  /** The replicas that the last question of this node lacked; see `findAwaitedReplicas`. */
+  /** The replicas that this node's last takeover had to wait for; see `findAwaitedReplicas`. */
   awaited: readonly string[] | undefined;
-  /** The last change that each member without the role has reported. It is kept while that node restarts. */
+  /** The newest change that each member without the role has reported. It is retained while that node restarts. */
   outsideEnds: Map<string, SlotEnd> | undefined;
 
   constructor(index: number) {
@@ -50,60 +59,73 @@ export class SlotState {
   }
 }
 
-/** A node asks all others whether it may own a slot. */
+/**
+ * A takeover in progress: this node sends `ask` to all others, and collects their promises and then the records that it
+ * is missing.
+ */
 export interface Question {
   readonly term: Term;
-  /** When each node was last asked. */
+  /** When `ask` was last sent to each node. */
   readonly askedAt: Map<string, MonotonicMs>;
-  /** A node has answered `wait`, so it will say no more until it is asked again. */
+  /** True if a node has responded with `wait`, so it sends nothing more until `ask` is repeated. */
   isToldToWait: boolean;
   readonly promises: Map<string, History>;
-  /** Set when everybody has promised and records of others are missing here. */
+  /** Set when all nodes have promised, and this node must fetch records from some of them. */
   collection: Collection | undefined;
-  /** In a strict role: what the registry said when the question began, and whether that owner had surely stopped. */
+  /** In a strict role, the slot's claim in the registry when the takeover began. */
   readonly entry: LedgerEntry | undefined;
+  /** True if the owner in `entry` had certainly stopped serving when the takeover began. */
   readonly wasFree: boolean;
-  /** Only for a slot that the registry does not know. It is from the beginning, because a member may promise and then join. */
+  /**
+   * The responses of the outsiders, only for a slot that the registry does not know. They are from the beginning of the
+   * takeover, because a member may promise and then join.
+   */
   readonly outside: OutsideEnds | undefined;
-  /** The listed replicas that have had the role since the beginning. The promise of another one may say nothing of its disk. */
+  /**
+   * The listed replicas that have had the role since the takeover began. The promise of any other may say nothing about
+   * its disk.
+   */
   joined: readonly string[];
-  /** A replica has said that the old owner has no lease of it, or when the replicas were last asked that. */
+  /** True once a replica has confirmed that the old owner has lost its lease. */
   isOusted: boolean;
+  /** When `oust` was last sent to the replicas. */
   oustedAt: number;
-  /** The claim is on its way to the registry. */
+  /** True while the claim is being written to the registry. */
   isClaiming: boolean;
 }
 
-/** Records of other nodes on their way to a new owner. */
+/** The records that a new owner is fetching from other nodes. `sources` has the nodes whose transfer is incomplete. */
 export interface Collection {
   readonly union: RecordUnion;
   readonly sources: Map<string, Incoming>;
   progressAt: MonotonicMs;
 }
 
-/** Pieces that arrived so far. */
+/** The chunks of a transfer that have arrived so far. */
 export interface Incoming {
   readonly attempt: number;
   readonly records: Map<string, PackedRecord>;
   nextIndex: number;
-  /** The last change that they contain. */
+  /** The number of the last change that the chunks contain. */
   number: number;
 }
 
-/** A node owns a slot. */
+/** The state of a slot on its owner, for one term. */
 export class Ownership {
   readonly term: Term;
-  /** The records of an earlier owner may be missing. */
+  /** True if the records of an earlier owner may be missing. */
   readonly isPartial: boolean;
-  /** What each node had at the beginning. The owner has all of it. */
+  /** The history that each node reported in its promise. The owner has taken all of them into account. */
   readonly taken: ReadonlyMap<string, History>;
   readonly strict: StrictOwnership | undefined;
   readonly followers: Followers = new Followers();
-  /** Changes and answers that wait for a confirmation, in order. */
+  /** Changes and responses that wait for a confirmation, in order. */
   readonly waiting: WaitingChange[] = [];
-  /** The last confirmed change. 0 stands for the records that the term began with. */
+  /**
+   * The number of the last confirmed change. 0 stands for the records that the term began with, and -1 for none yet.
+   */
   confirmed: number = -1;
-  /** The last change on the disk of this node. */
+  /** The number of the last change that is on this node's disk. */
   stored: number = -1;
   /** When the last confirmation came, or the wait for the next one began. */
   progressAt: MonotonicMs;
@@ -111,9 +133,12 @@ export class Ownership {
   handover: Handover | undefined;
   /** After a failed handover, the next one does not begin before this time. */
   handoverAt: number = 0;
-  /** A transfer failed, so the next ones do not count on records that the receiver has. */
+  /** True after a transfer has failed, so that the next ones do not rely on records that the receiver has. */
   sendsAll: boolean = false;
-  /** The revision of the context at which everything was in order. */
+  /**
+   * The `RoleContext.revision` at which the slot was last found reconciled: on the right owner, with the right
+   * followers. `undefined` while work on it is in progress.
+   */
   quietSince: number | undefined;
 
   constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Question, 'entry'>, now: MonotonicMs) {
@@ -125,9 +150,12 @@ export class Ownership {
   }
 }
 
-/** The followers of a slot by name. Nearly always there is one, and each change looks it up three times: a `Map` is slower. */
+/**
+ * The followers of a slot by name. There is nearly always one, and each change looks it up three times, for which a
+ * `Map` is slower.
+ */
 export class Followers {
-  /** Set if there is exactly one. */
+  /** The follower, if there is exactly one. */
   only: Follower | undefined;
   #all: readonly Follower[] = [];
 
@@ -162,67 +190,82 @@ export class Followers {
   }
 }
 
-/** What the owner of a strict slot has written to the registry. */
+/** The claim and the list of replicas that the owner of a strict slot has written to the registry. */
 export interface StrictOwnership {
   entry: LedgerEntry;
-  /** The replicas that this owner has listed. One that was replaced or removed since then holds no further change. */
+  /**
+   * The followers that this owner has listed. One that was replaced or removed since then acknowledges no further
+   * change.
+   */
   listed: readonly Follower[];
-  /** Set while a claim is on its way to the registry: the replicas that it lists. */
+  /** The followers in the claim that is being written to the registry, if there is one. */
   proposed: readonly Follower[] | undefined;
 }
 
-/** The records of one slot for one node. */
+/** A request to transfer the records of one slot to one node. */
 export interface TransferOrder {
   readonly slot: SlotState;
   readonly to: string;
   readonly attempt: number;
-  /** The receiver has the records of these changes, and gets only their keys. */
+  /** The changes that the receiver already has. For their records it gets only the keys. */
   readonly known: History;
-  /** Says whether it is still wanted. */
+  /** Returns false when the transfer is no longer needed. */
   readonly isCurrent: () => boolean;
-  /** Called for each piece. */
+  /** Called after each chunk is sent. */
   readonly onSent?: (isLast: boolean) => void;
 }
 
 /** A change that waits for its confirmation. */
 export interface WaitingChange {
   readonly number: number;
-  /** Called once. `undefined`: the slot was lost before. */
+  /** Called once, with the number of replicas, or with `undefined` if the change was not confirmed. */
   readonly done: (copies: number | undefined) => void;
 }
 
-/** A node that keeps the replica of an owned slot. */
+/** The owner's view of a node that holds a replica of the slot. */
 export interface Follower {
   readonly node: string;
   readonly attempt: number;
-  /** `greeted`: its answer is awaited. `queued`: its transfer waits. `loading`: it gets the records. `live`: it has them, and gets each change. */
+  /**
+   * `greeted`: its response to `follow` is awaited. `queued`: its transfer is waiting. `loading`: it is receiving the
+   * records. `live`: it has them, and gets each change.
+   */
   phase: 'greeted' | 'queued' | 'loading' | 'live';
-  /** The last change that it has. */
+  /** The number of the last change that the follower has acknowledged; -1 before the first. */
   held: number;
-  /** Since when it owes an answer; `undefined` if it owes none. Whole milliseconds need no allocation for each change. */
+  /**
+   * Since when a response of the follower is outstanding; `undefined` if none is. Whole milliseconds avoid an
+   * allocation for each change.
+   */
   owesSince: number | undefined;
-  /** It answers too late, so another node keeps a replica too. */
+  /** True if the follower responds too late, so that another node holds a replica too. */
   isSilent: boolean;
-  /** Another node replaces it. What it holds confirms nothing more. */
+  /** True if another node replaces this follower. Its acknowledgements no longer confirm changes. */
   isRetiring: boolean;
-  /** Set until the last piece is sent. */
+  /** The follower's transfer, until its last chunk is sent. */
   transfer: TransferOrder | undefined;
 }
 
-/** `undefined` as the target: the owner begins a new term, because other nodes have records that it lacks. */
+/**
+ * A handover in progress. If `to` is `undefined`, the owner begins a new term itself, such as when other nodes have
+ * records that it is missing.
+ */
 export interface Handover {
   to: string | undefined;
   readonly startedAt: MonotonicMs;
-  /** True when no call runs any more. */
+  /** True when no call is running any more. */
   isDrained: boolean;
 }
 
-/** A node keeps the replica for an owner. */
+/** The state of a slot on a follower. */
 export interface Following {
   readonly owner: string;
   readonly term: Term;
   readonly attempt: number;
-  /** The records on their way. They replace the old ones at once, so that a replica is always complete. */
+  /**
+   * The records that are being received. They replace the old ones atomically, so that a replica is always complete.
+   */
   incoming: Incoming | undefined;
+  /** True once the transfer is complete, and changes are applied directly. */
   isLive: boolean;
 }

@@ -1,33 +1,37 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import { replicaLeaseMs } from './replica-leases.js';
 
-/** A role with up to this many slots is not throttled: all of them together are little work. */
+/** A role with up to this many slots is not throttled, because all of them together are little work. */
 export const unthrottledSlotsMax = 256;
 const startsMin = 32;
-/** Ticks come every 100 ms. A longer time between two shows that the event loop is busy. */
+/** A longer gap between two ticks, which are due every 100 ms, shows that the event loop is busy. */
 const lateMs = 140;
 
 /**
- * Limits how many slots of a large strict role begin to get an owner or replicas in one tick. Each of them costs claims in the registry, which all
- * nodes process. Thousands at once would make every round trip of the cluster slow, also those of the takeovers that calls wait for.
+ * Limits how many slots of a large strict role start a takeover or get new followers in one tick. Each of them costs
+ * claims in the registry, which all nodes process. Thousands together would slow down every round trip of the cluster,
+ * including those of the takeovers that calls are waiting for.
  */
 export class SlotThrottle {
-  /** Slots that a call has waited for since the last tick began, and in the time before. They do not wait for their turn. */
+  /**
+   * Slots that a call has waited for since the last tick began. They are not throttled, in this tick or in the next.
+   */
   #wanted = new Set<number>();
   #wantedBefore = new Set<number>();
   #startsMax = startsMin;
   #starts = 0;
   #tickedAt = 0;
-  /** Since when each tick has left slots for the next one. */
+  /** Since when every tick has left slots for the next one. */
   #behindSince: number | undefined;
   #isBehind = false;
 
-  /** A regular tick begins. The limit grows while ticks come in time. */
+  /** Called when a regular tick begins. The limit grows while ticks run on time, and halves after a late one. */
   beginTick(now: MonotonicMs): void {
     this.#behindSince = this.#isBehind ? (this.#behindSince ?? now) : undefined;
     if (this.#behindSince === undefined) this.#startsMax = startsMin;
     else if (now - this.#tickedAt > lateMs) this.#startsMax = Math.max(startsMin, this.#startsMax / 2);
-    // No claim is written before the lease of the old owner has ended, so until then the load does not show.
+    // Do not grow earlier: no claim is written before the old owner's lease has expired, so until then the load does
+    // not show.
     else if (now - this.#behindSince >= replicaLeaseMs) this.#startsMax *= 1.5;
     this.#tickedAt = now;
     this.#starts = 0;
@@ -43,7 +47,7 @@ export class SlotThrottle {
     return this.#wanted.has(slot) || this.#wantedBefore.has(slot);
   }
 
-  /** Asked before a slot begins that is not wanted. */
+  /** True if another throttled slot may start in this tick. */
   mayStart(): boolean {
     const mayStart = this.#starts < this.#startsMax;
     this.#isBehind ||= !mayStart;

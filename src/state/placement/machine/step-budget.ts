@@ -9,7 +9,7 @@ export class StepBudget {
     this.#onPause = onPause;
   }
 
-  /** Asked before each piece of work. */
+  /** True if this step has budget left. Call it before each unit of work. */
   mayWork(): boolean {
     if (this.#used < stepRecords) return true;
     if (!this.#isPaused) this.#onPause();
@@ -29,8 +29,8 @@ export class StepBudget {
 
 const stepRecords = 256;
 
-/** Taking a slot over costs as much as sending this many records. */
+/** The cost of taking a slot over, in records sent. */
 export const takeoverRecords = 16;
 
-/** The same for a node that is alone, and so asks nobody. */
+/** The cost of a takeover on a node that is alone, and so sends no messages. */
 export const loneTakeoverRecords = 4;

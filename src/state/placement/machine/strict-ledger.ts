@@ -2,19 +2,19 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import type { History } from './history.js';
 import type { Term } from './term.js';
 
-/** What the registry says about a slot of a strict role. */
+/** The registry's entry for a slot of a strict role: its owner and its in-sync replicas. */
 export interface SlotClaim {
   /** The term of the owner. Its counter is the fencing token. */
   readonly term: Term;
-  /** The owner serves as long as this session lasts. */
+  /** The owner's registry session. The owner serves only as long as it lasts. */
   readonly session: string;
-  /** The in-sync replicas: the nodes that have every confirmed change. Empty before the first one. */
+  /** The in-sync replicas: the nodes that have every confirmed change. Empty until an owner has listed them. */
   readonly holders: readonly string[];
-  /** The epoch of each replica when it was listed. Earlier releases leave it out. */
+  /** The epoch of each replica when it was listed. Earlier releases omit it. */
   readonly epochs?: readonly number[] | undefined;
   /** The counter of the term that listed the replicas. No later term has confirmed anything. */
   readonly listedIn: number;
-  /** The owner serves only when it has listed the replicas, and has a lease from each of them. */
+  /** True if the owner serves only when it has listed the replicas, and has a lease from each of them. */
   readonly isLeased: boolean;
 }
 
@@ -26,7 +26,10 @@ export interface LedgerEntry extends SlotClaim {
 /** Gets the new entry, or `undefined` if the write was refused or its result is unknown. */
 export type LedgerWritten = (entry: LedgerEntry | undefined, now: MonotonicMs) => void;
 
-/** The registry, as the state machine of a strict role sees it. What it reads may be old; a write then is refused. */
+/**
+ * The registry, as the state machine of a strict role sees it. Reads may be stale; a write that is based on one is
+ * refused.
+ */
 export interface StrictLedger {
   /** The session of this node while it is valid. */
   readonly session: string | undefined;
@@ -35,11 +38,11 @@ export interface StrictLedger {
   entryOf(slot: number): LedgerEntry | undefined;
   /** True if the registry lists replicas for the slot, or an operator has deleted its claim. A new registry knows no slot. */
   knows(slot: number): boolean;
-  /** True if an operator has given up the records of a node. */
+  /** True if an operator has declared a node lost, which discards its records. */
   isLost(node: string): boolean;
   /** False only if the session of an entry has ended for good. */
   isAlive(session: string): boolean;
-  /** Compare-and-set. `done` is called once, and never inside this call. */
+  /** Writes a claim by compare-and-set. `done` is called once, and never synchronously. */
   write(slot: number, claim: SlotClaim, ifRevision: number, done: LedgerWritten): void;
 }
 

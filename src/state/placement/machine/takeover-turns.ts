@@ -2,26 +2,32 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState } from './slot-state.js';
 import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-budget.js';
 
-/** What a takeover waits for: the next step, or the answer to a question for a background slot. */
+/**
+ * What a deferred takeover waits for: the next step of `StepBudget`, or the end of another background slot's takeover.
+ */
 type Awaited = 'step' | 'answer';
 
-/** Says when a slot without an owner may be asked for. It goes on where it has stopped, so that no step looks at all slots. */
+/**
+ * Decides when the takeover of a slot without an owner may begin. It resumes at the first deferred slot, so that no
+ * step scans all slots.
+ */
 export class TakeoverTurns {
   readonly #context: RoleContext;
   readonly #step: StepBudget;
   readonly #care: (slot: SlotState) => void;
-  /** Background slots with an open question. */
+  /** Background slots whose takeover is in progress. */
   readonly #asking = new Set<SlotState>();
+  /** The lowest index of a deferred slot for each reason; infinite if there is none. */
   readonly #firstWaiting: Record<Awaited, number> = { step: Infinity, answer: Infinity };
 
-  /** `care` is called for a slot that may have its turn now. */
+  /** `care` is called for a deferred slot that may be able to begin now. */
   constructor(context: RoleContext, step: StepBudget, care: (slot: SlotState) => void) {
     this.#context = context;
     this.#step = step;
     this.#care = care;
   }
 
-  /** Returns true if the takeover may begin now. Otherwise `care` is called for the slot when it may have its turn. */
+  /** Returns true if the takeover may begin now. Otherwise `care` is called for the slot later. */
   take(slot: SlotState): boolean {
     const { view, limits } = this.#context;
     const isAlone = view.present.size === 0;
@@ -33,18 +39,21 @@ export class TakeoverTurns {
     return true;
   }
 
-  /** A question can also end without a message. */
+  /** Forgets the takeovers that have ended without a message. */
   tick(): void {
     for (const slot of this.#asking) if (slot.question === undefined) this.#asking.delete(slot);
   }
 
-  /** A new step has begun. */
+  /** Resumes the deferred slots when a new step has begun. */
   proceed(): void {
     this.#resume('step');
     this.#resume('answer');
   }
 
-  /** If a message has ended the question for a slot, the next one takes its place, and its share of a step. */
+  /**
+   * Called after a message for a slot. If that has ended its takeover, the next slot gets its place and its share of
+   * the step's budget.
+   */
   received(slot: SlotState): void {
     if (slot.question !== undefined || !this.#asking.delete(slot) || this.#firstWaiting.answer === Infinity) return;
     this.#step.spend(-takeoverRecords);
@@ -65,7 +74,7 @@ export class TakeoverTurns {
       const slot = slots[index];
       if (slot === undefined) return;
       if ((slot.ownership ?? slot.question ?? directory.ownerOf(index)) === undefined) this.#care(slot);
-      // The next step goes on from there.
+      // The budget is used up, so the next step continues from there.
       if (first.step <= index) return;
     }
   }

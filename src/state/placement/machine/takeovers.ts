@@ -15,12 +15,25 @@ import type { LedgerEntry } from './strict-ledger.js';
 import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
 
 /**
- * How a node becomes the owner of a slot: it asks everybody, and starts when all have promised to refuse older terms. What others have and it
- * lacks, it collects first. The same questions are asked after a crash, a handover and a partition, so a lost message never leads to two owners.
+ * The protocol by which a node becomes the owner of a slot, on both sides: sending `ask`, and responding to it.
+ * `RoleMachine` calls it. The steps are the same after a crash, a handover and a partition, so a lost message never
+ * leads to two owners.
+ *
+ * 1. `begin` chooses a term above all known ones, and sends `ask` to every node that this one or its peers see.
+ * 2. The node waits until all have promised and, in a strict role, the old owner is fenced.
+ * 3. The histories in the promises show who has the records. The node collects what it is missing, or leaves the slot
+ *    to the one node that has everything.
+ * 4. In a strict role it writes its claim by compare-and-set. Then `#start` makes it the owner.
+ *
+ * Invariants:
+ * - A node that has promised a term refuses older ones, and an owner never promises.
+ * - No node promises or starts while a removed node may still hold a lease from it.
+ * - A new owner has all records of its chosen sources before it serves.
  */
 export class Takeovers {
   readonly #context: RoleContext;
   readonly #started: (slot: SlotState, ownership: Ownership) => void;
+  /** When `#askViews` last sent its messages, which limits their rate. */
   #viewsAskedAt = 0;
 
   constructor(context: RoleContext, started: (slot: SlotState, ownership: Ownership) => void) {
@@ -28,12 +41,12 @@ export class Takeovers {
     this.#started = started;
   }
 
-  /** False while `begin` would lack the answer of a member that has not joined the role. */
+  /** False while the response of a member that has not joined the role is still expected, which `begin` needs. */
   mayBegin(slot: SlotState): boolean {
     return this.#findOutsiders(slot)?.areAwaited(this.#context.now) !== true;
   }
 
-  /** Asks everybody whether this node may own the slot. */
+  /** Begins a takeover in a new term, or restarts the one in progress. */
   begin(slot: SlotState): void {
     invariant(slot.ownership === undefined, 'that an owner does not ask for its slot');
     const { view, directory, ledger, peers, now } = this.#context;
@@ -60,7 +73,10 @@ export class Takeovers {
     this.check(slot);
   }
 
-  /** Asks those who have not answered, and goes on when everybody has. Called regularly and after each answer. */
+  /**
+   * Sends `ask` to the nodes that have not promised, and continues when all have. Called regularly and after each
+   * response.
+   */
   check(slot: SlotState): void {
     const { question } = slot;
     if (question === undefined || question.isClaiming) return;
@@ -82,7 +98,7 @@ export class Takeovers {
     if (isComplete && !this.#hasOpenLease()) this.#decide(slot, question);
   }
 
-  /** Another node wants to own the slot. */
+  /** Handles `ask`: another node requests this node's promise for a term. */
   onAsk(slot: SlotState, from: string, term: Term): void {
     const { effects, isRestoring } = this.#context;
     const { index, ownership, promised, question } = slot;
@@ -110,13 +126,13 @@ export class Takeovers {
     if (question !== undefined) question.isToldToWait = true;
   }
 
-  /** A new owner asks whether the old one has lost the lease of this node. */
+  /** Handles `oust`: a new owner queries whether the old one has lost this node's lease. */
   onOust({ index }: SlotState, from: string, { term, owner }: { readonly term: Term; readonly owner: Term }): void {
     const { view, effects, now } = this.#context;
     if (view.hasOusted(owner, now)) effects.send(from, { kind: 'ousted', slot: index, term });
   }
 
-  /** A replica says that the old owner has lost its lease. */
+  /** Handles `ousted`: a replica confirms that the old owner has lost its lease. */
   onOusted(slot: SlotState, term: Term): void {
     const { question } = slot;
     if (question === undefined || compareTerms(question.term, term) !== 0) return;
@@ -124,7 +140,7 @@ export class Takeovers {
     this.check(slot);
   }
 
-  /** Another node owns the slot. */
+  /** Handles `mine`: another node owns the slot. */
   onMine(slot: SlotState, term: Term): void {
     if (slot.question === undefined) return;
     slot.promised = laterTerm(slot.promised, term);
@@ -132,13 +148,13 @@ export class Takeovers {
     slot.givenTo = term.node;
   }
 
-  /** Another node has promised a later term. */
+  /** Handles `refused`: another node has promised a later term. */
   onRefused(slot: SlotState, term: Term): void {
     slot.promised = laterTerm(slot.promised, term);
     if (slot.question !== undefined && compareTerms(slot.question.term, term) < 0) this.#askLater(slot);
   }
 
-  /** Leaves the slot to another node. */
+  /** Aborts any takeover, and leaves the slot to another node. */
   stop(slot: SlotState): void {
     const { now, limits } = this.#context;
     slot.question = undefined;
@@ -147,7 +163,7 @@ export class Takeovers {
     slot.failCarried();
   }
 
-  /** A node is gone: what it promised does not count any more. */
+  /** A node is gone, so its promise no longer counts. */
   nodeGone(slot: SlotState, node: string): void {
     const { question } = slot;
     if (slot.promised?.node === node) slot.askAt = 0;
@@ -158,7 +174,7 @@ export class Takeovers {
     if (question.collection?.sources.has(node) === true) this.#askLater(slot);
   }
 
-  /** A piece of what another node has. */
+  /** Handles a chunk of the records that are being collected from another node. */
   onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
     const { question } = slot;
     if (question?.collection === undefined) return;
@@ -177,7 +193,10 @@ export class Takeovers {
     if (collection.sources.size === 0) this.#claim(slot, question);
   }
 
-  /** A node that is short of CPU still has the question in its queue. Repeating it for hundreds of slots would only put it further behind. */
+  /**
+   * The delay before `ask` is repeated. It is longer if a node that is short of CPU may still have the message in its
+   * queue, because repeating it for hundreds of slots would only put that node further behind.
+   */
   #askPauseMs(slot: SlotState, node: string, askedAt: MonotonicMs): number {
     const { replicaLeases, limits, view } = this.#context;
     const isQueued =
@@ -185,7 +204,10 @@ export class Takeovers {
     return isQueued || replicaLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
   }
 
-  /** A silent node may be awaited only because of an old view of another node. Each answer brings the current view. */
+  /**
+   * Refreshes the views of the present nodes by sending them `ask`, each response to which brings the current view. A
+   * silent node may be awaited only because of another node's outdated view.
+   */
   #askViews({ index }: SlotState, { term }: Question): void {
     const { view, effects, limits, now } = this.#context;
     if (now - this.#viewsAskedAt < limits.backOffMs) return;
@@ -196,7 +218,7 @@ export class Takeovers {
   #promise(slot: SlotState, from: string, term: Term): void {
     const { effects, now, limits } = this.#context;
     const { following, index } = slot;
-    // The node that asks starts with this promise, so both would serve.
+    // The requesting node becomes the owner with this promise, so both would serve.
     invariant(slot.ownership === undefined, 'no promise of an owner');
     invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no promise for an older term');
     invariant(!this.#hasOpenLease(), 'no promise while a removed node may have a lease');
@@ -207,7 +229,7 @@ export class Takeovers {
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
       slot.offerAt = now + limits.askAgainMs;
-      // If the old owner is still there, it must learn that it has no follower any more.
+      // If the old owner is still running, it must learn that it has lost its follower.
       if (following !== undefined) effects.send(following.owner, { kind: 'refused', slot: index, term });
     }
     effects.send(from, { kind: 'promise', slot: index, term, history: slot.contents.history });
@@ -218,12 +240,15 @@ export class Takeovers {
     slot.askAt = this.#context.now + this.#context.limits.askAgainMs;
   }
 
-  /** A removed node may still answer with a lease of this one, so this one neither promises nor starts before that is over. */
+  /**
+   * True while a removed node may still be serving under a lease from this one. Until that expires, this node neither
+   * promises nor starts.
+   */
   #hasOpenLease(): boolean {
     return this.#context.settings.lease && this.#context.view.hasOpenLease(this.#context.now);
   }
 
-  /** True if the owner that the registry names surely does not serve. */
+  /** True if the owner that the registry names is certainly not serving. */
   #isFree(entry: LedgerEntry | undefined): boolean {
     const { ledger, view } = this.#context;
     if (entry === undefined || ledger?.isAlive(entry.session) !== true) return true;
@@ -232,7 +257,11 @@ export class Takeovers {
     );
   }
 
-  /** In a strict role, promises count only if the old owner gave one too, if it has lost a lease, or if they were given after the end of its session. */
+  /**
+   * True if the old owner is fenced. In a strict role, promises count only if the old owner gave one too, if it has
+   * lost a lease, or if they were given after the end of its session. Restarts the takeover if the claim has changed or
+   * that session has ended since.
+   */
   #isFenced(slot: SlotState, question: Question): boolean {
     const { entry, wasFree, promises } = question;
     const { ledger, view } = this.#context;
@@ -244,7 +273,10 @@ export class Takeovers {
     return false;
   }
 
-  /** True if the old owner cannot serve without a new claim, which would refuse the claim of this node. Otherwise it asks the replicas. */
+  /**
+   * True if the old owner cannot serve without writing a new claim, which would make this node's claim fail. Otherwise
+   * it sends `oust` to the replicas.
+   */
   #isOusted({ index }: SlotState, question: Question): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
     const { entry, term } = question;
@@ -261,7 +293,9 @@ export class Takeovers {
     return false;
   }
 
-  /** The standing of a node that has these records. A majority counts if any of its nodes has them. */
+  /**
+   * The standing of the side that has this history. It is `majority` if any node with that history is in the majority.
+   */
   #standingOf(slot: SlotState, question: Question, history: History): Standing {
     const having = this.#sourcesOf(slot, question).filter(([, other]) => other.equals(history));
     const all = having.map(([node]) => this.#context.standingOf(node));
@@ -272,7 +306,7 @@ export class Takeovers {
     return [[this.#context.self, slot.contents.history], ...promises];
   }
 
-  /** Everybody has promised. */
+  /** Called when all nodes have promised. Claims the slot, passes it on, or collects its records. */
   #decide(slot: SlotState, question: Question): void {
     for (const node of this.#context.view.everyone) invariant(question.promises.has(node), 'a promise of every node');
     if (!this.#isFenced(slot, question)) return;
@@ -284,7 +318,7 @@ export class Takeovers {
       effects.count('no-holder');
       this.stop(slot);
     } else if (only !== undefined && !slot.wasPassedOn && ranking.hasOwner(only) && ledger === undefined) {
-      // That node can go on at once; the records move later.
+      // That node has everything and can start immediately; the records move later.
       slot.wasPassedOn = true;
       this.stop(slot);
       effects.send(only, { kind: 'take', slot: slot.index });
@@ -309,7 +343,9 @@ export class Takeovers {
     return ledger?.knows(index) === false ? outsiders : undefined;
   }
 
-  /** True if the registry does not know the replicas of a strict slot, and both of them may be among the nodes that are away. */
+  /**
+   * True if the registry does not know the replicas of a strict slot, and both of them may be among the absent nodes.
+   */
   #lacksReplicas({ index }: SlotState): boolean {
     const { ledger, absent } = this.#context;
     if (ledger === undefined || absent.length < 2 || ledger.knows(index)) return false;
@@ -323,7 +359,7 @@ export class Takeovers {
     question.collection = { union, sources, progressAt: now };
     const own = slot.contents.history.newest?.term ?? question.term;
     const isOvertaken = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
-    // The changes of a later owner may replace those that wait here.
+    // The changes of a later owner may replace the carried ones, so those cannot be confirmed.
     if (isOvertaken || question.entry !== undefined) slot.failCarried();
     for (const [node, history] of chosen) {
       if (node === self) {
@@ -336,7 +372,9 @@ export class Takeovers {
     }
   }
 
-  /** This node has all records. In a strict role it must enter itself in the registry before it starts. */
+  /**
+   * Called when this node has all records. In a strict role it must write its claim to the registry before it starts.
+   */
   #claim(slot: SlotState, question: Question): void {
     const { ledger } = this.#context;
     const session = ledger?.session;
@@ -380,14 +418,14 @@ export class Takeovers {
     this.#started(slot, ownership);
   }
 
-  /** What the nodes have of the past of this cluster. */
+  /** The histories of the nodes, without those that began alone and so have nothing of this cluster's past. */
   #withoutStrangers(slot: SlotState, question: Question): readonly History[] {
     const sources = this.#sourcesOf(slot, question);
     const all = sources.map(([node]) => this.#context.standingOf(node));
     return sources.filter(([node]) => !isStranger(this.#context.standingOf(node), all)).map(([, history]) => history);
   }
 
-  /** True if nobody has the records of the last owner that this node knows of. */
+  /** True if no node has the records of the last owner that this node knows of. */
   #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const highest = directory.highestOf(index);
@@ -397,12 +435,16 @@ export class Takeovers {
     return missesMembers || (hasNone(1) && histories.some(({ isDamaged }) => isDamaged));
   }
 
-  /** True if the changes of the new term must give way to those of a node that returns with the records. */
+  /**
+   * True if the new term must be marked as partial, so that its changes lose against those of a node that returns with
+   * the records.
+   */
   #yields(slot: SlotState, question: Question, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const stays = histories.some(endsPartial) && staysPartial(this.#withoutStrangers(slot, question));
     if (stays) return !this.#context.hasOutgrown(slot);
-    // A replica is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
+    // Not partial if a replica is back after a restart of all nodes: whatever a late node has beyond its records was
+    // probably never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
@@ -410,7 +452,7 @@ export class Takeovers {
 }
 
 function assertMayStart(slot: SlotState, question: Question): void {
-  // A later question or promise has ended this term, and another node may own the slot by now.
+  // A later takeover or promise would have ended this term, and another node may own the slot by now.
   invariant(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
   invariant(compareTerms(slot.promised ?? question.term, question.term) === 0, 'no later promise of a new owner');
   invariant(slot.following === undefined, 'that a new owner follows no other one');
@@ -418,5 +460,8 @@ function assertMayStart(slot: SlotState, question: Question): void {
   invariant((question.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
 }
 
-/** Only damaged replicas of a strict slot differ, and the newest side has the changes of the others. */
+/**
+ * The merge function of a strict slot. Only corrupt replicas differ, and the newest side includes the changes of the
+ * others.
+ */
 const keepNewest: MergeRecords = (_key, [newest]) => newest?.value;

@@ -23,23 +23,23 @@ export interface Version {
   readonly number: number;
 }
 
-/** Later terms are newer, and in one term later numbers. */
+/** Below 0 if `left` is older: by term first, and then by number. */
 export function compareVersions(left: Version, right: Version): number {
   return compareTerms(left.term, right.term) || left.number - right.number;
 }
 
 /**
- * The term in which an owner goes on without the records of an earlier one. The mark is a part of the epoch, so each record and history carries
- * it, also through nodes of releases that do not know it.
+ * Marks a term as partial: its owner continues without the records of an earlier one. The mark is part of the epoch, so
+ * each record and history carries it, even through nodes of releases that do not know it.
  */
 export function toPartialTerm(term: Term): Term {
   return isPartialTerm(term) ? term : { ...term, epoch: term.epoch + partialMark };
 }
 
-/** See `toPartialTerm`. */
+/** True if a term has the mark of `toPartialTerm`. */
 export function isPartialTerm({ epoch }: Term): boolean {
   return epoch >= partialMark;
 }
 
-/** No epoch of a node is so high. */
+/** Added to the epoch of a partial term. No real epoch is that high. */
 const partialMark = 2 ** 52;

@@ -6,12 +6,15 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState, TransferOrder } from './slot-state.js';
 import type { StepBudget } from './step-budget.js';
 
-/** `awaited`: calls wait for the records, so the budget does not apply. `repair`: the slot has no follower. `move`: all others. */
+/**
+ * The priority of a transfer. `awaited`: calls are waiting for the records, so the rate limit does not apply. `repair`:
+ * the slot has no follower. `move`: all others.
+ */
 export type Urgency = (typeof urgencies)[number];
 
 const urgencies = ['awaited', 'repair', 'move'] as const;
 
-/** Names a piece of a transfer. */
+/** Identifies a chunk of a transfer. */
 interface PieceId {
   readonly slot: number;
   readonly attempt: number;
@@ -23,14 +26,19 @@ interface Progress {
   index: number;
 }
 
-/** What goes to one node. A slow node does not delay the others. */
+/**
+ * The queued transfers and unacknowledged chunks for one node. Each node has its own, so that a slow one does not delay
+ * the others.
+ */
 interface Route {
   readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
   readonly open: (PieceId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
   openBytes: number;
 }
 
-/** Sends the records of slots in pieces. Few bytes are on their way at a time, because changes wait behind them on the link. */
+/**
+ * Sends the records of slots in chunks. It keeps few bytes in flight, because changes queue behind them on the link.
+ */
 export class Transfers {
   readonly #context: RoleContext;
   readonly #budget: RateLimit;
@@ -57,7 +65,7 @@ export class Transfers {
     this.#pump();
   }
 
-  /** Makes a transfer more urgent. */
+  /** Raises the priority of a transfer. */
   raise(order: TransferOrder, urgency: Exclude<Urgency, 'move'>): void {
     const queues = this.#routes.get(order.to)?.queues;
     const progress = queues?.move.get(order) ?? queues?.repair.get(order);
@@ -76,13 +84,13 @@ export class Transfers {
     this.#pump();
   }
 
-  /** Milliseconds that the oldest piece for a node has waited for its acknowledgement. */
+  /** Milliseconds that the oldest chunk for a node has waited for its acknowledgement. */
   silenceMsOf(node: string): number {
     const { now } = this.#context;
     return now - (this.#routes.get(node)?.open[0]?.sentAt ?? now);
   }
 
-  /** The pieces on their way to a node are lost. */
+  /** Treats the chunks in flight to a node as lost, which reopens its window. */
   reset(node: string): void {
     const route = this.#routes.get(node);
     if (route === undefined) return;
@@ -117,7 +125,7 @@ export class Transfers {
     }
   }
 
-  /** Returns true if it was the last piece. */
+  /** Sends the next chunk of a transfer. Returns true if it was the last one. */
   #sendPiece(route: Route, order: TransferOrder, progress: Progress): boolean {
     const { slot, to, attempt } = order;
     const { records, unchanged, bytes, isLast } = this.#takePiece(slot, progress, order.known);

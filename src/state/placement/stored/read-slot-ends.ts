@@ -2,7 +2,9 @@ import type { StateStore } from '../../../io/storage/state-store.js';
 import type { SlotEnd } from '../folder-contract.js';
 import { factsKey, StoredFormat, strictKey } from './stored-format.js';
 
-/** Reads the heads of a strict role without its records. Throws `incompatible`. */
+/**
+ * Reads the newest change of each slot of a strict role from its heads, without loading records. Throws `incompatible`.
+ */
 export function readSlotEnds(state: StateStore, role: string): readonly SlotEnd[] {
   const format = new StoredFormat(role);
   const heads = state.table(format.headTable);

@@ -12,36 +12,52 @@ import { sameTurnKeysMax, SlotTables, togetherKeysMax, type UnstoredSlot, WriteP
 import { isStoreFull } from './store-capacity.js';
 import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
 
-/** What the store of a role needs. */
 export interface RoleStoreDeps {
   readonly state: StateStore;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Keeps the slots of a role in the data folder. The changes of one turn share one sync. While the disk fails, nothing is confirmed. */
+/**
+ * Persists the slots of one role in the state store of the data directory. `HostedRole` reports each change to it, and
+ * the state machine confirms or acknowledges a change only when `whenStored` calls back.
+ *
+ * Changes mark their slot as unstored. At the end of the turn they become one `WritePlan`, so that they share one
+ * fsync. The store is then idle, writing a plan, or holding changes back because the state store has reached twice its
+ * limit. A failed write is retried until it succeeds or the store is closed. Nothing is confirmed meanwhile, and
+ * `isFailing` makes the node stand by.
+ *
+ * Invariants:
+ * - A plan is made only after the state store has taken all writes of the previous one. Their fsyncs may overlap.
+ * - A `whenStored` callback runs only when all earlier changes are on disk, and never after `close`.
+ */
 export class RoleStore {
   readonly #role: string;
   readonly #deps: RoleStoreDeps;
   readonly #format: StoredFormat;
   readonly #tables: SlotTables;
+  /** The changes that are not in a plan yet, by slot. */
   readonly #unstored = new Map<number, UnstoredSlot>();
-  /** What `weigh` gave for each slot when it was last stored. */
+  /** The estimated size (`weigh`) of each slot when it was last stored. */
   readonly #weights: Float64Array;
   #facts: RoleFacts;
   #isStrict: boolean;
   #areFactsStored = false;
+  /** The `whenStored` callbacks that wait for the next plan. */
   #waiting: (() => void)[] = [];
+  /** True from when a flush is scheduled until the state store has taken all writes of its plan. */
   #isWriting = false;
+  /** Since when writes have been failing. Cleared by the next successful fsync. */
   #failingSince: MonotonicMs | undefined;
-  /** Since when changes wait for space in the state store. */
+  /** Since when changes have been waiting for space in the state store. */
   #heldSince: MonotonicMs | undefined;
-  /** Writes that wait for the disk, and when the wait began or one of them ended. */
+  /** The number of plans that are waiting for the disk. */
   #pending = 0;
+  /** When the wait for the disk began, or an fsync last completed. */
   #progressAt = 0;
   #isClosed = false;
 
-  /** Throws `invalid-options` or `incompatible` if the folder does not fit the role. */
+  /** Throws `invalid-options` or `incompatible` if the data directory does not match the role. */
   constructor(role: PlacementRole, slots: number, deps: RoleStoreDeps) {
     const { name, format = 1 } = role;
     this.#role = name;
@@ -88,12 +104,12 @@ export class RoleStore {
     return isStoreFull(this.#deps.state);
   }
 
-  /** True if changes wait for space in the state store. */
+  /** True while changes are waiting for space in the state store. */
   get isHeld(): boolean {
     return this.#heldSince !== undefined;
   }
 
-  /** True if the disk or the state store has refused changes for a second, or the disk has not answered for ten. */
+  /** True if the disk or the state store has rejected changes for a second, or the disk has not responded for ten. */
   isFailing(now: MonotonicMs): boolean {
     const since = this.#failingSince ?? this.#heldSince ?? now;
     return now - since >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
@@ -137,7 +153,7 @@ export class RoleStore {
     }
   }
 
-  /** Runs a function when all changes so far survive a power failure. */
+  /** Runs a function when all changes so far would survive a power failure. */
   whenStored(run: () => void): void {
     this.#waiting.push(run);
     this.#plan();
@@ -147,7 +163,10 @@ export class RoleStore {
     this.#isClosed = true;
   }
 
-  /** Deletes the tables of a closed store. Resolves when the state has taken the last deletion, which may not be on the disk yet. */
+  /**
+   * Deletes the tables of a closed store. Resolves when the state store has taken the last deletion, which may not be
+   * on disk yet.
+   */
   async erase(): Promise<void> {
     const { state } = this.#deps;
     const tables: string[] = [];
@@ -155,7 +174,7 @@ export class RoleStore {
       tables.push(this.#format.recordTable(slot, 0), this.#format.recordTable(slot, 1));
     }
     tables.push(this.#format.sharedTable, this.#format.headTable);
-    // A write that waits for the store comes first.
+    // Let a write that is already waiting for the state store go first.
     await state.ready();
     const filled = new Set(state.tables());
     const plan = new WritePlan();
@@ -184,7 +203,7 @@ export class RoleStore {
     this.#deps.clock.afterTurn(() => this.#flushSoon());
   }
 
-  /** A turn that has changed very many records is long already, so the next one stores them. */
+  /** Flushes now, or in the next turn if this one has changed very many records and so is long already. */
   #flushSoon(): void {
     let count = 0;
     for (const { keys } of this.#unstored.values()) count += keys.size;
@@ -199,7 +218,10 @@ export class RoleStore {
     return growth <= 0;
   }
 
-  /** Changes wait before they are planned, so that later deletions can join them. A plan that waits would block those for ever. */
+  /**
+   * Postpones the flush while there is no space. Changes wait before they are planned, so that later deletions can join
+   * them. A waiting plan would block those deletions forever.
+   */
   #hold(): void {
     const { clock, logger } = this.#deps;
     if (this.#heldSince === undefined) {
@@ -237,7 +259,7 @@ export class RoleStore {
     const { state, clock } = this.#deps;
     if (this.#pending === 0) this.#progressAt = clock.now();
     this.#pending += 1;
-    // This turn has copied the versions of large slots.
+    // End this turn, which has already copied the records of large slots.
     if (plan.rest.length > 0) await new Promise<void>((resolve) => endTurnWith(clock, resolve));
     for (const work of plan.rest) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
     const isLong = plan.count > sameTurnKeysMax;
@@ -259,7 +281,7 @@ export class RoleStore {
     if (!this.#isClosed) for (const run of waiting) run();
   }
 
-  /** Tries a step until it succeeds or the role is left. */
+  /** Retries a step until it succeeds or the store is closed. */
   async #repeat(step: () => Promise<void>): Promise<void> {
     const { clock, logger } = this.#deps;
     while (!this.#isClosed) {
@@ -281,7 +303,7 @@ export class RoleStore {
   }
 }
 
-/** About the space that the records of a slot take. */
+/** Estimates the space that the records of a slot take. */
 function weigh({ bytes, records }: SlotContents): number {
   return bytes + 64 * records.size;
 }
