@@ -11,14 +11,15 @@ import type { ProcessFacts } from '../../base/process-facts.js';
 import type { Duration } from '../../config/units.js';
 
 /**
- * `connecting`: no session yet. `suspended`: the registry does not answer, but the session is still valid. `lost`: the session has ended, with
- * its locks and ephemeral keys. `reconnected`: the registry answers again, and the ephemeral keys are restored.
+ * The state of the connection to the registry. `connecting`: no session yet. `suspended`: the registry does not
+ * respond, but the session is still valid. `lost`: the session has ended, with its locks and ephemeral keys.
+ * `reconnected`: the registry responds again, and the ephemeral keys are restored.
  */
 export type RegistryState = 'connecting' | 'connected' | 'suspended' | 'lost' | 'reconnected';
 
 /** Options of a read. */
 export interface RegistryReadOptions {
-  /** Accepts an old answer, which needs no majority. @defaultValue false */
+  /** Accepts a possibly stale result, which needs no majority. @defaultValue false */
   readonly stale?: boolean;
 }
 
@@ -32,11 +33,16 @@ export interface RegistryWriteOptions {
 
 /** Options of `put`. */
 export interface RegistryPutOptions extends RegistryWriteOptions {
-  /** The key goes when the session of this node ends. The next session restores it, unless the key exists again. @defaultValue false */
+  /**
+   * Deletes the key when this node's session ends. The next session restores it, unless the key exists again.
+   * @defaultValue false
+   */
   readonly ephemeral?: boolean;
 }
 
-/** A `snapshot` is complete and replaces all that came before. `changes` are those of one commit. */
+/**
+ * An event of a watch. A `snapshot` is complete and replaces all that came before. `changes` are those of one commit.
+ */
 export type RegistryEvent =
   | ({ readonly type: 'snapshot' } & RegistryListing)
   | { readonly type: 'changes'; readonly revision: number; readonly changes: readonly RegistryChange[] };
@@ -50,7 +56,10 @@ export interface RegistryWatchOptions {
 /** The proof that this node is alive. Locks and ephemeral keys belong to it. */
 export interface RegistrySession {
   readonly id: string;
-  /** Reads the clock. It turns false before the registry can end the session, and stays false. */
+  /**
+   * True while the session is valid. It reads the clock, turns false before the registry can end the session, and stays
+   * false.
+   */
   readonly isValid: boolean;
   readonly lost: AbortSignal;
 }
@@ -70,13 +79,19 @@ export interface RegistryLock {
   readonly name: string;
   /** The fencing token. Each later holder of the lock has a higher one. */
   readonly token: number;
-  /** Reads the clock, so it is right also directly after a pause of the process. Once false, it stays false. */
+  /**
+   * True while the lock is held. It reads the clock, so it is accurate even directly after a pause of the process. Once
+   * false, it stays false.
+   */
   readonly isHeld: boolean;
   /** Aborted when the lock is lost or released. */
   readonly lost: AbortSignal;
-  /** Holds as long as the registry has not given the lock to another holder. For `commit`. */
+  /** A condition for `commit`, which holds as long as the registry has not given the lock to another holder. */
   readonly condition: RegistryCondition;
-  /** Never rejects: if the registry cannot be reached, the release is repeated in the background. Idempotent. */
+  /**
+   * Releases the lock. Idempotent, and never rejects: if the registry cannot be reached, the release is retried in the
+   * background.
+   */
   release(): Promise<void>;
 }
 
@@ -86,7 +101,7 @@ export interface Leader {
   readonly token: number;
 }
 
-/** What a program says about its entry in the directory. It must be JSON. */
+/** The metadata that a program attaches to its entry in the directory. It must be JSON. */
 export type DirectoryFacts = Readonly<Record<string, unknown>>;
 
 /** One instance of a service in the directory. */
@@ -109,7 +124,7 @@ export interface DirectoryEvent {
 /** An entry of this node in the directory. */
 export interface DirectoryHandle {
   readonly id: string;
-  /** Replaces the facts. */
+  /** Replaces the entry's metadata (`facts`). */
   update(facts: DirectoryFacts): Promise<void>;
   leave(): Promise<void>;
 }
@@ -121,7 +136,7 @@ export interface DirectoryHandle {
  */
 export interface Registry {
   readonly state: RegistryState;
-  /** The state first, then each change. */
+  /** Emits the current state, and then each change. */
   readonly state$: Observable<RegistryState>;
   get(path: string, options?: RegistryReadOptions): Promise<RegistryEntry | undefined>;
   /** The path and all keys below it, sorted by path. */
@@ -132,7 +147,7 @@ export interface Registry {
   put(path: string, value: string, options?: RegistryPutOptions): Promise<number>;
   /** Deletes one key, not the keys below it. */
   delete(path: string, options?: RegistryWriteOptions): Promise<void>;
-  /** Changes several keys at once. Keys that it binds to a session are not restored. */
+  /** Changes several keys atomically. Ephemeral keys that it writes are not restored by the next session. */
   commit(commit: RegistryCommit): Promise<CommitResult>;
   /** A snapshot of the path and all below it, then each change. If changes are no longer known after an outage, a new snapshot follows. */
   watch(path: string, options?: RegistryWatchOptions): Observable<RegistryEvent>;
@@ -142,11 +157,11 @@ export interface Registry {
   lock(name: string, options?: LockOptions): Promise<RegistryLock>;
   /** Waits until this candidate leads. `release()` resigns. */
   elect(name: string, value: string, options?: LockOptions): Promise<RegistryLock>;
-  /** The leader first, then each change. `undefined`: there is no candidate. */
+  /** Emits the current leader, and then each change; `undefined` if there is no candidate. */
   leader$(name: string): Observable<Leader | undefined>;
   /** Lists this node in the directory until it leaves, stops or dies. */
   register(service: string, facts?: DirectoryFacts): Promise<DirectoryHandle>;
   instances(service: string): Promise<readonly DirectoryEntry[]>;
-  /** An `add` for each instance first, then each change. */
+  /** Emits an `add` for each current instance, and then each change. */
   instances$(service: string): Observable<DirectoryEvent>;
 }

@@ -32,7 +32,7 @@ export function findStore(options: Resolved<typeof storeFields>): RegistryProvid
   };
 }
 
-/** Otherwise a wrong path would look like a store that cannot be reached. */
+/** Reads the TLS files before connecting, so that a wrong path is not reported as an unreachable store. */
 async function checkFiles(tls: Certificates | undefined): Promise<void> {
   if (tls !== undefined) await (await import('../../io/tls/certificates.js')).readCertificates(tls);
 }

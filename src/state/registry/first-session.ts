@@ -8,7 +8,10 @@ import type { ResolvedRegistryOptions } from './options.js';
 
 const retryMs = 250;
 
-/** Does what `onUnreachable` says while a node starts. Returns early if the node is stopped. */
+/**
+ * Waits for the first session while a node starts, as the option `onUnreachable` specifies. Returns early if the node
+ * is stopped.
+ */
 export async function awaitFirstSession(
   registry: Registry,
   { onUnreachable, timeoutMs, backend }: ResolvedRegistryOptions,
@@ -22,7 +25,7 @@ export async function awaitFirstSession(
     }
   };
   if (onUnreachable === 'continue') {
-    // It is normal that the other voters start later.
+    // Warn only about an external store. It is normal that the other voters of the embedded registry start later.
     if (backend !== undefined) registry.session().catch(warn);
     return;
   }

@@ -22,9 +22,9 @@ export interface RegistryHostOptions {
   readonly registry: ResolvedRegistryOptions;
 }
 
-/** The voters of the embedded registry. */
+/** Administration of the voters of the embedded registry. */
 export interface Voters {
-  /** What each voter says about itself, by address. It needs no majority. */
+  /** The status that each voter reports, by address. It needs no majority. */
   voters(): Promise<ReadonlyMap<string, VoterStatus | ClusterError>>;
   changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
 }
@@ -33,22 +33,25 @@ export interface Voters {
 export interface RunningRegistry {
   readonly registry: Registry;
   readonly lent: LentLocks;
-  /** Takes the channels of voters and clients. A node with another back end has none. */
+  /** Accepts the channels of voters and clients; `undefined` with an external back end. */
   readonly accept: StreamAcceptor | undefined;
-  /** The addresses of all voters, if this node is one. Otherwise none. */
+  /** The addresses of all voters if this node is one; otherwise empty. */
   readonly voters: () => readonly string[];
-  /** A node with another back end has none. */
+  /** Administration of the voters; `undefined` with an external back end. */
   readonly admin: Voters | undefined;
   prepareStop(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** `node.registry`. It starts the feature at its first use, or when another node asks for a voter. */
+/**
+ * The implementation of `node.registry`. It starts the feature on first use, or when another node connects to this one
+ * as a voter.
+ */
 export class NodeRegistry implements Registry {
   readonly #start: () => Promise<RunningRegistry>;
   readonly #holdStop: () => Unlisten;
   #running: RunningRegistry | undefined;
-  /** `undefined` as soon as the cluster has a registry. */
+  /** Listeners of `whenPresent`; `undefined` as soon as the cluster has a registry. */
   #waiting: (() => void)[] | undefined = [];
 
   readonly state$: Registry['state$'] = this.#observe((registry) => registry.state$);
@@ -62,7 +65,7 @@ export class NodeRegistry implements Registry {
   readonly session: Registry['session'] = () => this.#call((registry) => registry.session());
   readonly lock: Registry['lock'] = async (...input) => {
     const lock = await this.#call((registry) => registry.lock(...input));
-    // Work under a lock may belong to no handler, such as that of a timer.
+    // Delay the node's stop while the lock is held, because work under a lock may belong to no handler, as in a timer.
     onAbort(lock.lost, this.#holdStop());
     return lock;
   };
@@ -81,12 +84,12 @@ export class NodeRegistry implements Registry {
     return this.#running?.registry.state ?? 'connecting';
   }
 
-  /** See `RunningRegistry.voters`. */
+  /** The addresses of all voters if this node is one; otherwise empty. */
   get voters(): readonly string[] {
     return this.#running?.voters() ?? [];
   }
 
-  /** The options name a registry, or a member has announced voters. */
+  /** True if the options name a registry, or a member has announced voters. */
   get isPresent(): boolean {
     return this.#waiting === undefined;
   }
@@ -97,7 +100,7 @@ export class NodeRegistry implements Registry {
     else this.#waiting.push(listener);
   }
 
-  /** Waits for voters to appear, and for questions of other nodes. With `isNeeded` it loads the module now. */
+  /** Listens for announcements of voters, and for requests of other nodes. With `isNeeded` it loads the feature now. */
   async attach(
     { links, registryTable: table }: { readonly links: Links; readonly registryTable: SharedTable },
     logger: Logger,
@@ -106,7 +109,7 @@ export class NodeRegistry implements Registry {
     if (isNeeded) await this.load();
     links.serve('registry', (incoming) => {
       if (this.#running?.accept !== undefined) return this.#running.accept(incoming);
-      // The other side dials again.
+      // Reject the channel while the feature loads; the other node dials again.
       incoming.stream.fail(streamErrorCodes.rejected, emptyBytes);
       this.load().catch((error: unknown) =>
         logger.debug('the registry could not be loaded for another node', { error }),

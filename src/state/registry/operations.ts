@@ -21,7 +21,10 @@ const key = {
 };
 const ticket = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
-/** What a console offers of the registry. The commands in `commands/` go past the node, to the voters. */
+/**
+ * The registry's operations on the console's HTTP API. The commands in `commands/` bypass the node, and talk to the
+ * voters.
+ */
 export const operations = [
   defineOperation({
     ...view,
@@ -113,7 +116,7 @@ export const operations = [
   }),
 ];
 
-/** It shows the secrets that a backup shows, so it needs the rights for that too. */
+/** An export reveals the same secrets as a backup, so it requires the permissions for that too. */
 function requireExport(_input: object, caller: RightHolder): void {
   for (const area of ['registry', 'resources', 'cluster']) caller.require('manage', area);
   if (caller.deviceScope === undefined) return;
@@ -156,7 +159,10 @@ async function* watchKeys(
   }
 }
 
-/** These keys hold the passwords of accounts and bridges, the API tokens, the answers of calls, and the names of files, which have a right of their own. */
+/**
+ * True for the keys with the passwords of accounts and bridges, the API tokens, the responses of calls, and the names
+ * of files. They have permissions of their own.
+ */
 function isSecret(path: string): boolean {
   return /^\/(?:resources|scalebus\/(?:tokens|idempotency)|scalebus-files)(?:\/|$)/.test(path);
 }

@@ -21,10 +21,10 @@ import { storeFields, withoutOtherStores } from './store-options.js';
 
 const voter = address({ expected: 'each voter as host:port' });
 
-/** The addresses of the voters, in one spelling and sorted. */
+/** The addresses of the voters, normalized and sorted. */
 const voterList = converted(list(voter), sortVoters);
 
-/** The same in a config file or a flag, where they may also be one text with commas. */
+/** The addresses of the voters in a config file or a flag, where they may also be one comma-separated string. */
 export const writtenVoters = converted(list(voter, { single: 'commas' }), sortVoters);
 
 function sortVoters(voters: readonly string[]): readonly string[] {
@@ -60,7 +60,7 @@ export const registryFields = fields(
     timeoutMs: duration({ usual: '5s', least: 100, most: '10m' }),
     /** What the node does when its session is lost: it stops, or it waits for the registry. */
     onLost: choice(['stop', 'wait'], { usual: 'wait' }),
-    /** What `start()` does if the registry does not answer: it resolves, it waits, or it rejects after `timeout`. */
+    /** What `start()` does if the registry does not respond: it resolves, it waits, or it rejects after `timeout`. */
     onUnreachable: choice(['continue', 'wait', 'fail'], { usual: 'continue' }),
     /**
      * Registers this node in the service directory as an instance of this service, with the node's tags as its metadata
@@ -68,7 +68,7 @@ export const registryFields = fields(
      * @defaultValue not registered
      */
     register: text({ expected: "the name of a service, such as 'worker'" }),
-    /** Lets the only voter start with the readable part of damaged data. Confirmed writes may be lost. */
+    /** Lets the only voter start with the readable part of corrupt data. Confirmed writes may be lost. */
     acceptDamage: boolean({ usual: false }),
     ...storeFields.shape,
   },
@@ -86,11 +86,11 @@ export const registryField = either([boolean(), provider, registryFields], {
 /** The options after all checks, with all defaults. */
 export interface ResolvedRegistryOptions extends Resolved<typeof registryFields> {
   readonly heartbeatMs: number;
-  /** The program gave the option, so the node connects when it starts. */
+  /** True if the program gave the option, so that the node connects when it starts. */
   readonly isGiven: boolean;
 }
 
-/** Throws `invalid-options`. */
+/** Validates the option `registry`, and fills in the defaults. Throws `invalid-options`. */
 export function resolveRegistry(given: boolean | RegistryOptions | RegistryProvider = false): ResolvedRegistryOptions {
   const options = read(registryFields, toOptions(given), { of: 'registry', path: ['registry'] });
   const { sessionMs, heartbeatMs = Math.floor(sessionMs / 5), backend = findStore(options), voters } = options;

@@ -25,11 +25,11 @@ import { registryMetrics } from './registry-metrics.js';
 export interface RunningEmbedded extends RegistryProvider {
   readonly admin: Voters;
   readonly accept: StreamAcceptor;
-  /** See `RunningRegistry.voters`. */
+  /** The addresses of all voters if this node is one; otherwise empty. */
   readonly voters: () => readonly string[];
-  /** See `VoterDriver.findConcerns`. */
+  /** The health warnings of this node's voter, see `VoterDriver.findConcerns`. */
   readonly findConcerns: () => readonly Concern[];
-  /** If this node leads the voters, another one does afterwards. */
+  /** Transfers the leadership to another voter, if this node is the leader. */
   handOver(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -39,7 +39,7 @@ export function createRegistryId(secrets: Secrets): string {
   return Array.from(secrets.randomBytes(8), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** Lets a node find the voters, and be one if its options or its data say so. */
+/** Starts the embedded registry: lets the node find the voters, and be one if its options or its data say so. */
 export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Promise<RunningEmbedded> {
   const { clusterParts: parts, options, storage, environment } = host;
   const { clock, logger, random, secrets } = environment;
@@ -78,7 +78,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     admin: {
       voters: () => askVoters({ clock, dial: server.dial }, voters()),
       changeVoters: async (change, address) => {
-        // A new voter first copies the whole log.
+        // Use a long timeout, because a new voter first replicates the whole log.
         const backend = connect({ timeoutMs: 25_000 });
         try {
           await backend.changeVoters(change, address);
@@ -109,10 +109,14 @@ function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: Registry
   noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.currentLists(membership, server.owners)));
 }
 
-/** Each voter has one row in a shared table: the id of its registry, and the addresses of the voters. So other nodes need no option. */
+/**
+ * Announces and discovers the voters through a shared table, so that other nodes need no option. Each voter has one
+ * row: the key is the id of its registry, and the value has the addresses of the voters.
+ */
 class VoterRows {
   readonly #table: SharedTable;
   readonly #logger: Logger;
+  /** The id of the registry of this node's voter; empty if it has announced none. */
   #group = '';
   #hasWarned = false;
 
@@ -125,7 +129,7 @@ class VoterRows {
   announce({ group, voters }: VoterStatus): void {
     // A node whose voter could not be opened knows only the voters of its options, and no registry.
     if (voters.length === 0 || group === '') {
-      // The disk was too full for the beginning of a registry. Its row would prevent the next attempt.
+      // The disk was too full to found the registry. Remove its row, which would prevent the next attempt.
       if (this.#group !== '') this.#table.remove(this.#group);
       this.#group = '';
       return;
@@ -140,8 +144,9 @@ class VoterRows {
   }
 
   /**
-   * The voters, as each other voter knows them. A removed voter keeps its last list, so only the nodes count that all lists name. If there
-   * is no such node, as when the lists have host names that are not dialed yet, all count.
+   * The list of voters as each other voter knows it. A removed voter keeps its last list, so only the lists of nodes
+   * that all lists name count. If there is no such node, as when the lists have host names that were not dialed yet,
+   * all lists count.
    */
   currentLists(
     membership: Pick<Membership, 'findMember'>,
@@ -157,7 +162,7 @@ class VoterRows {
 
   #lists(): readonly { readonly node: string; readonly voters: readonly string[] }[] {
     const rows = this.#rows();
-    // With two registries, all nodes without a voter choose the same one.
+    // With two registries, all nodes that are not voters choose the same one.
     const chosen = this.#group || rows.map(({ group }) => group).toSorted()[0];
     return rows
       .filter(({ group }) => group === chosen)

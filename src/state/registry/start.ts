@@ -14,7 +14,10 @@ import { registryMetrics } from './registry-metrics.js';
 
 type RegistryHost = FeatureHost<RegistryHostOptions>;
 
-/** The only sign of an outage if no voter runs, or if the registry is another server. */
+/**
+ * The warning about a lost session. It is the only sign of an outage if no voter is running, or if the registry is an
+ * external server.
+ */
 const lostSession: Concern = {
   kind: 'stopped',
   subject: 'session with the registry',
@@ -22,7 +25,7 @@ const lostSession: Concern = {
   remedy: 'Bring the registry back, or repair the network. The node resumes automatically.',
 };
 
-/** Connects a node to the registry. It does not wait for an answer: a node works without a majority too. */
+/** Connects a node to the registry. It does not wait for a response, because a node also works without a majority. */
 export async function start(host: RegistryHost): Promise<RunningRegistry> {
   const { options, environment } = host;
   const { clock, logger } = environment;
@@ -39,7 +42,7 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     heartbeatMs,
     describe,
     drained: host.drained,
-    // It is normal that the other voters of the embedded registry start later.
+    // Warn only about an external store. It is normal that the other voters of the embedded registry start later.
     onNoSession: backend && onNoSession,
   });
   registry.state$.subscribe((state) => {
@@ -56,7 +59,8 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     }
   };
   const voters = (): readonly string[] => embedded?.voters() ?? [];
-  // The successors of this node's streams and slots need the registry. A change of its leader in that moment would add to their pause.
+  // Transfer the leadership before the node stops. The successors of its streams and slots need the registry, and an
+  // election at that moment would add to their pause.
   const prepareStop = async (): Promise<void> => embedded?.handOver();
   return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, prepareStop, stop };
 }
@@ -64,7 +68,8 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
 function findConcerns(state: RegistryState, ofVoters: readonly Concern[]): readonly Concern[] {
   if (state === 'lost') return [...ofVoters, lostSession];
   const hasMajority = state === 'connected' || state === 'reconnected';
-  // A voter that was removed while it was away gets no answer from the others, although they work.
+  // With a session, drop the `stopped` warnings: a voter that was removed while it was down gets no response from the
+  // others, although they work.
   return hasMajority ? ofVoters.filter(({ kind }) => kind !== 'stopped') : ofVoters;
 }
 

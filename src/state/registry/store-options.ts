@@ -6,7 +6,7 @@ import { bytesToText } from '../../base/text.js';
 import { clientTls } from '../../io/tls/tls-fields.js';
 import { isPem, pemFields } from '../../io/tls/tls-options.js';
 
-/** A config file may have nothing after the colon. */
+/** Turns a missing value into an empty string, because a config file may have nothing after the colon. */
 const orEmpty = (given: unknown): unknown => given ?? '';
 
 const login = {
@@ -21,7 +21,10 @@ const login = {
   tls: having(clientTls, { prepare: withPemTexts }),
 };
 
-/** Programs give what `node:tls` takes: bytes, a list of authorities, or an empty text for none. */
+/**
+ * Converts PEM values to strings. Programs pass what `node:tls` takes: bytes, a list of authorities, or an empty string
+ * for none.
+ */
 function withPemTexts(tls: unknown): unknown {
   if (!isRecord(tls)) return tls;
   const changed = pemFields.flatMap((name): [string, string | undefined][] => {
@@ -87,7 +90,7 @@ export type ZookeeperOptions = Resolved<typeof zookeeperFields>;
 /** Where a MySQL, MariaDB or PostgreSQL store is. */
 export type DatabaseOptions = Resolved<typeof databaseFields>;
 
-/** Leaves out the blocks that `type` does not name. They may be incomplete, or name variables that are not set here. */
+/** Omits the blocks that `type` does not name. They may be incomplete, or name variables that are not set here. */
 export function withoutOtherStores(options: unknown): unknown {
   if (!isRecord(options) || typeof options['type'] !== 'string') return options;
   const type = options['type'].toLowerCase();

@@ -8,23 +8,23 @@ import { laterTerm, type Term } from '../machine/term.js';
 import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
 import type { StoredFormat, StoredHead } from './stored-format.js';
 
-/** What is to be written of a slot. */
+/** The unwritten changes of a slot: the changed keys, and whether its history was replaced. */
 export interface UnstoredSlot {
   contents: SlotContents;
   readonly keys: Set<string>;
   hasNewHistory: boolean;
 }
 
-/** Writes to the state store, in order. A crash may come between two of them, but not inside one. */
+/** A sequence of writes to the state store. Each write is atomic, but a crash may come between two of them. */
 export class WritePlan {
   readonly writes: StateChange[][] = [];
-  /** Work that adds the writes of large slots. It MUST run in its order, and before the first write. */
+  /** Deferred work that adds the writes of large slots. It MUST run in order, and before the first write. */
   readonly rest: Sliced<void>[] = [];
-  /** The changes that were added so far. */
+  /** The number of changes added so far. */
   count = 0;
   #bytes = 0;
 
-  /** Adds changes that belong together. */
+  /** Adds changes that must be in the same write. */
   add(changes: readonly StateChange[]): void {
     this.count += changes.length;
     let bytes = 0;
@@ -41,14 +41,22 @@ export class WritePlan {
 }
 
 /**
- * Converts between slots and tables of the state store. After a crash the records of a slot must match its history. So they change in one write
- * with it. If they are too many for that, all records go to the slot's second table, and the history then points there.
+ * Converts between slots and tables of the state store, for `RoleStore`. Each slot has a head (its history, last change
+ * number and checksum) and two record tables, its *sides*, of which the head names the current one.
+ *
+ * After a crash the records of a slot must match its history. So changed records are written atomically with the head.
+ * If they are too many for one write, all records are written to the other side, the head is switched to it, and only
+ * then is the old side deleted.
+ *
+ * A slot whose records do not match its head when it is loaded is corrupt. It keeps the records, and loses its history.
  */
 export class SlotTables {
   readonly #state: StateStore;
   readonly #format: StoredFormat;
   readonly #isShared: (key: string) => boolean;
+  /** Counts work, and returns true when the current slice should yield. */
   readonly #isFull = countSteps(sameTurnKeysMax);
+  /** The current side of each slot; 0 if it has no entry. */
   readonly #sides = new Map<number, number>();
   /** How many tables refer to each shared value. */
   readonly #references = new Map<string, number>();
@@ -59,11 +67,14 @@ export class SlotTables {
     this.#isShared = isShared;
   }
 
-  /** Fills the slots, and returns how many are damaged. The plan gets their new heads, and the deletion of what a crash left behind. */
+  /**
+   * Loads the slots, and returns how many are corrupt. Their new heads, and the deletion of what a crash left behind,
+   * are added to the plan.
+   */
   load(context: RoleContext, plan: WritePlan): number {
     const filled = new Set(this.#state.tables());
     let damaged = 0;
-    // A damaged store may have records without any head.
+    // Check all of the role's tables, because a corrupt store may have records without any head.
     const isNew = ![...filled].some((name) => this.#format.isOwnTable(name));
     if (!isNew) for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) damaged += 1;
     const table = this.#format.sharedTable;
@@ -119,7 +130,10 @@ export class SlotTables {
     }
   }
 
-  /** Returns false if the records do not match their history. The slot then keeps them with a history that promises nothing. */
+  /**
+   * Loads one slot. Returns false if its records do not match their history. The slot then keeps them, with a history
+   * that contains no change of any owner.
+   */
   #loadSlot(
     slot: SlotState,
     { memory, view, ledger }: RoleContext,
@@ -140,7 +154,7 @@ export class SlotTables {
     const isWhole = this.#isWhole(slot, head, ledger !== undefined);
     if (!isWhole) {
       let { records } = slot.contents;
-      // The lost write may be the one that changed the side.
+      // The lost write may be the one that switched the side.
       if (records.size === 0) {
         side = 1 - side;
         records = read(side);
@@ -157,11 +171,15 @@ export class SlotTables {
     return isWhole;
   }
 
-  /** The checksum decides, because the state store also reports the harmless end that a power failure leaves. */
+  /**
+   * True if a slot's records match its head. The checksum decides, because the state store also reports as corruption
+   * the harmless torn tail that a power failure leaves.
+   */
   #isWhole({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
     if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
     if (contents.isEmpty) return contents.records.size === 0;
-    // A slot that has lost its last write looks whole. A strict one must not go on from there while its other replica is away.
+    // A slot that has lost its last write looks intact. A strict one must not continue from there while its other
+    // replica is absent.
     if (isStrict && this.#state.loss !== undefined) return false;
     return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }
@@ -169,7 +187,7 @@ export class SlotTables {
   #read(table: string, memory: RecordMemory, plan: WritePlan): Map<string, PackedRecord> {
     const records = new Map<string, PackedRecord>();
     const shared = this.#state.table(this.#format.sharedTable);
-    // Records of one term share one object for it.
+    // Records of the same term share one `Term` object.
     const terms = new Map<string, Term>();
     for (const [key, bytes] of this.#state.table(table).entries()) {
       const isShared = this.#format.isShared(bytes);
@@ -220,7 +238,10 @@ interface Frozen {
   readonly record: PackedRecord | undefined;
 }
 
-/** A change reuses the object of its record, so work with pauses needs copies. They share the bytes, which never change. */
+/**
+ * Snapshots records for work that spans several turns, because a change reuses the object of its record. The snapshots
+ * share the bytes, which never change.
+ */
 function freeze(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): Frozen[] {
   const frozen: Frozen[] = [];
   for (const key of keys) frozen.push({ key, record: records.get(key)?.copy() });
@@ -237,14 +258,15 @@ function stepsOf(record: PackedRecord | undefined): number {
   return 1 + (record?.length ?? 0) / 4096;
 }
 
-/** At least what a change takes in the log, with the longest names of table and node. */
+/** An upper bound of the size of a change in the log, assuming the longest names of table and node. */
 function changeBytes(key: string, valueBytes = 0): number {
   return 256 + 3 * key.length + valueBytes;
 }
 
-/** The records that one turn prepares or writes. */
+/** Max records that one turn of the event loop prepares or writes. */
 export const sameTurnKeysMax = 5000;
 const writeBytes = 1024 * 1024;
+/** Max size of the changes of a slot that are written atomically with its head. */
 const togetherBytesMax = 4 * 1024 * 1024;
-/** With more changed keys `save` writes the whole slot, so it needs no further ones. */
+/** With more changed keys than this, `save` rewrites the whole slot, so further ones need not be tracked. */
 export const togetherKeysMax: number = togetherBytesMax / changeBytes('');

@@ -13,7 +13,7 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
   return size !== undefined && size.bytes > factor * size.bytesMax;
 }
 
-/** A node with a full store that keeps a replica of an owned slot. */
+/** A follower of an owned slot whose state store is full. */
 export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
     if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;
@@ -21,13 +21,13 @@ export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: numbe
   return undefined;
 }
 
-/** The error for a change that was refused. */
+/** The error for a change that was rejected because a node's state store is full. */
 export function createFullError(node: string): ClusterError {
   const text = `the state store of node ${node} is full, so this change was not stored: delete ${remedy}`;
   return new ClusterError('disk-full', text, { ran: false });
 }
 
-/** Tells the operator while the state store is full. */
+/** Raises a health warning while the state store is full. */
 export class StoreCapacity {
   readonly #state: StateStore | undefined;
   readonly #concerns: Pick<Concerns, 'raise'>;
@@ -40,7 +40,6 @@ export class StoreCapacity {
     this.#faults = faults;
   }
 
-  /** Called regularly. */
   check(): void {
     if (isStoreFull(this.#state)) {
       this.#clear ??= this.#raise();

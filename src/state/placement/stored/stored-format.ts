@@ -1,4 +1,4 @@
-/** How a role lies in the state store. `docs/reference/formats.md` describes the tables. */
+/** The layout of a role in the state store. `docs/reference/formats.md` describes the tables. */
 import { BytePool } from '../../../base/byte-pool.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -8,16 +8,16 @@ import type { History } from '../machine/history.js';
 import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.js';
 import type { StoredRecord } from '../machine/record-memory.js';
 
-/** What is stored about a role as a whole. */
+/** The stored metadata of a role as a whole. */
 export interface RoleFacts {
   readonly slots: number;
-  /** The format of the module in which records were written. */
+  /** The module's format version in which records were written. */
   readonly format: number;
   /** The other nodes that may have records. */
   readonly members: readonly string[];
 }
 
-/** Which of the two tables of a slot is in use, and the changes that it contains. */
+/** The head of a slot: which of its two record tables is in use, and the history of its records. */
 export interface SlotHead {
   readonly side: number;
   readonly history: History;
@@ -31,12 +31,15 @@ export interface StoredHead extends SlotHead {
 /** The key of `RoleFacts`. */
 export const factsKey = 'role';
 
-/** This key is there while the records are those of a strict role. */
+/** A key that is present while the records are those of a strict role. */
 export const strictKey = 'strict';
 
-/** Names and values of the tables of one role. Reading throws `incompatible`. */
+/** Names the tables of one role, and encodes and decodes their values. Decoding throws `incompatible`. */
 export class StoredFormat {
-  /** Has the facts, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number and checksum). */
+  /**
+   * The table with the role's metadata, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number and
+   * checksum).
+   */
   readonly headTable: string;
   readonly sharedTable: string;
   readonly #role: string;
@@ -52,7 +55,7 @@ export class StoredFormat {
     return `placement/${slot}.${side}/${this.#role}`;
   }
 
-  /** False for a table that surely is not one of this role. */
+  /** False for a table that certainly does not belong to this role. */
   isOwnTable(table: string): boolean {
     return table.endsWith(`/${this.#role}`);
   }
@@ -98,7 +101,7 @@ export class StoredFormat {
     return this.#checked(numberReader, { side, history: history.with(history.newest.term, number), checksum });
   }
 
-  /** The value of a shared record is not part of it. */
+  /** Encodes a record. The value of a shared record is omitted, because it is stored in `sharedTable`. */
   writeRecord(record: StoredRecord, isShared: boolean): Uint8Array {
     const value = isShared ? emptyBytes : record.value;
     const writer = records.begin(recordHeadBytesMax + value.length);
@@ -133,6 +136,9 @@ export class StoredFormat {
 
 const storedVersion = 1;
 
-/** The state store copies each record. While V8 collects garbage, each new buffer would make it work for milliseconds. */
+/**
+ * Pooled buffers for encoded records, which the state store copies anyway. While V8 is collecting garbage, each new
+ * buffer would cost milliseconds.
+ */
 const records = new BytePool();
 const recordHeadBytesMax = 3 * nodeNameBytesMax + 64;

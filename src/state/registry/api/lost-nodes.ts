@@ -10,8 +10,8 @@ export function lostNodePath(name: string): string {
 }
 
 /**
- * Calls `changed` with the names of all nodes that are declared lost: first when the registry answers, then at each change. An outage of the
- * registry is no failure; `failed` gets only an error that ends the watch.
+ * Calls `changed` with the names of all nodes that are declared lost: first when the registry responds, then at each
+ * change. An outage of the registry is not a failure; `failed` gets only an error that ends the watch.
  */
 export function watchLostNodes(
   registry: Pick<Registry, 'watch'>,

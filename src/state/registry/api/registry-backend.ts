@@ -41,7 +41,7 @@ export interface RegistryCommit {
   readonly writes: readonly RegistryWrite[];
 }
 
-/** What a commit or the end of a session did to one key. */
+/** The change of one key by a commit, or by the end of a session. */
 export type RegistryChange =
   | ({ readonly type: 'put' } & RegistryEntry)
   | { readonly type: 'delete'; readonly path: string };
@@ -51,32 +51,45 @@ export type CommitResult =
   | { readonly committed: true; readonly revision: number; readonly listing?: RegistryListing }
   | { readonly committed: false };
 
-/** Gets the changes of a path. Its methods do not throw. */
+/** Receives the changes of a path. Its methods do not throw. */
 export interface ChangeFollower {
-  /** All changes of one revision that concern the path. An empty list MAY say that nothing has changed up to this revision. */
+  /**
+   * Reports all changes of one revision that affect the path. An empty list MAY be sent to say that nothing has changed
+   * up to this revision.
+   */
   changed(revision: number, changes: readonly RegistryChange[]): void;
-  /** The last call. `compacted`: the next changes are no longer known. After the error of an outage the caller follows again. */
+  /**
+   * Ends the subscription; no call follows. `compacted`: the next changes are no longer known. After the error of an
+   * outage, the caller follows again.
+   */
   failed(error: ClusterError): void;
 }
 
 /**
- * What a store must do to serve as the registry. Locks, elections, the directory, connection states and the restoring of ephemeral keys are
- * built on it. Paths and sizes are checked before they come here, and the caller stops waiting after `timeoutMs`.
+ * The interface that a store implements to serve as the registry. Locks, elections, the directory, connection states
+ * and the restoring of ephemeral keys are built on it. Paths and sizes are checked before they get here, and the caller
+ * stops waiting after `timeoutMs`.
  *
- * Reads and commits MUST be linearizable. A call that surely had no effect MUST reject with `unavailable` or `quorum-lost`. A call with an
- * unknown result MUST reject with `link-lost` or `deadline-exceeded`. A back end MUST connect again by itself.
- * `checkRegistry` of `scalebus/testing` tests all this.
+ * Reads and commits MUST be linearizable. A call that certainly had no effect MUST reject with `unavailable` or
+ * `quorum-lost`. A call with an unknown result MUST reject with `link-lost` or `deadline-exceeded`. A back end MUST
+ * reconnect by itself. `checkRegistry` of `scalebus/testing` tests all this.
  */
 export interface RegistryBackend {
-  /** With `stale`, the answer MAY be old. */
+  /** Reads one key. With `stale`, the result MAY be outdated. */
   get(path: string, stale: boolean): Promise<RegistryEntry | undefined>;
   /** The entries may have any order. The path `/` lists all keys. */
   list(path: string, stale: boolean): Promise<RegistryListing>;
-  /** With `listPath`, the result MAY contain the listing of that path after the commit. This saves a lock one round trip. */
+  /**
+   * Applies a commit. With `listPath`, the result MAY contain the listing of that path after the commit, which saves a
+   * lock one round trip.
+   */
   commit(commit: RegistryCommit, listPath?: string): Promise<CommitResult>;
   /** MUST report each change of the path and below it after `afterRevision`, in order, and never inside this call. */
   follow(path: string, afterRevision: number, follower: ChangeFollower): Unlisten;
-  /** The store MAY grant another time. It MUST NOT end the session earlier than that time after the last renewal was sent. */
+  /**
+   * Opens a session. The store MAY grant another timeout. It MUST NOT end the session earlier than that timeout after
+   * the last renewal was sent.
+   */
   openSession(sessionMs: number): Promise<{ readonly id: string; readonly sessionMs: number }>;
   /** Resolves with `false` if the session has ended. */
   renewSession(id: string): Promise<boolean>;
@@ -85,7 +98,7 @@ export interface RegistryBackend {
   close(): Promise<void>;
 }
 
-/** What a back end gets from its node. */
+/** The parts of its node that a back end can use. */
 export interface RegistryContext {
   readonly nodeName: string;
   readonly clock: Clock;

@@ -6,7 +6,7 @@ import type { RegistryCommit, RegistryWrite } from './registry-backend.js';
 const pathBytesMax = 700;
 const valueBytesMax = 0x10_0000;
 const commitBytesMax = 8_000_000;
-/** What a write or a condition takes beside its texts. */
+/** The size of a write or a condition in addition to its strings. */
 const overheadBytes = 16;
 const pathPattern = /^(?:\/(?!\.\.?(?:\/|$))[^/\p{Cc}\p{Cs}]+)+$/u;
 const commitNames = new Set(['conditions', 'writes']);
@@ -19,7 +19,7 @@ export function checkPath(path: unknown): number {
   throw invalid(`give a path such as /config/limits, with a name after each slash, not ${describeGiven(path)}`);
 }
 
-/** The same, but `/` is allowed. */
+/** Like `checkPath`, but also allows `/`. */
 export function checkRoot(path: unknown): void {
   if (path !== '/') checkPath(path);
 }
@@ -32,7 +32,7 @@ export function nameToPath(root: string, name: unknown): string {
   return path;
 }
 
-/** Throws `invalid-value`, `invalid-options` or `too-large`. */
+/** Validates a commit. Throws `invalid-value`, `invalid-options` or `too-large`. */
 export function checkCommit(commit: RegistryCommit): void {
   checkOptionNames(commit, commitNames, 'commit');
   const { conditions = [], writes } = commit;

@@ -3,7 +3,10 @@ import type { NodeStorage } from '../../../io/storage/api.js';
 import { applyAll, logOf, readVoter, replaceVoter } from '../embedded/open-voter.js';
 import type { VoterData } from '../embedded/voter-records.js';
 
-/** A voter of a backup, or of its restored copy. The name of one that the backup lacks is unknown. */
+/**
+ * A voter of a backup, or of the registry restored from it. `node` is `undefined` if the voter is missing from the
+ * backup.
+ */
 export interface NamedVoter {
   readonly node: string | undefined;
   readonly address: string;
@@ -18,8 +21,9 @@ export interface SavedRegistry {
 type Folders = ReadonlyMap<string, NodeStorage>;
 
 /**
- * Finds the most recent log among the folders of a backup, which are given by node. As in an election, that log has all committed entries if a
- * majority of its voters is there. Otherwise it rejects with `damaged`. Resolves with `undefined` if no folder is that of a voter.
+ * Finds the most recent log among the data directories of a backup, which are given by node name. As in an election,
+ * that log has all committed entries if a majority of its voters is in the backup. Otherwise it rejects with `damaged`.
+ * Resolves with `undefined` if no directory belongs to a voter.
  */
 export async function readSavedRegistry(folders: Folders): Promise<SavedRegistry | undefined> {
   const found = [];
@@ -44,7 +48,10 @@ export async function readSavedRegistry(folders: Folders): Promise<SavedRegistry
   return { newest: best.data, voters: [...new Map(voters.map((voter) => [voter.address, voter])).values()] };
 }
 
-/** Founds another registry with the same keys and revisions. A voter without a folder later joins like one that has lost its disk. */
+/**
+ * Founds a new registry with the same keys and revisions. A voter without a data directory later joins like one that
+ * has lost its disk.
+ */
 export async function restoreRegistry(
   folders: Folders,
   { newest, voters: named }: SavedRegistry,

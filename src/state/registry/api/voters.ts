@@ -1,6 +1,9 @@
 export type { VoterStatus } from '../machine/answers.js';
 export type { NodeRegistry, Voters } from '../node-registry.js';
 
-/** Voters that run can look like voters that are down. */
+/**
+ * A hint for errors about unreachable voters, because overloaded voters cannot be distinguished from ones that are
+ * down.
+ */
 export const slowVotersHint =
   'If all run, they may be too slow to elect a leader: check their CPU load, their disks and the network';

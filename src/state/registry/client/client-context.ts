@@ -2,11 +2,11 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
 import type { RegistryBackend } from '../api/registry-backend.js';
 
-/** What the parts of a `RegistryClient` share. */
+/** The dependencies that the parts of a `RegistryClient` share. */
 export interface ClientContext {
   readonly backend: RegistryBackend;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Aborted with the error `stopped`. */
+  /** Aborted with the error `stopped` when the client closes. */
   readonly stopped: AbortSignal;
 }

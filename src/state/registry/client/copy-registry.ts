@@ -4,30 +4,32 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { Registry } from '../api.js';
 
-/** How a registry is copied. */
 export interface CopyOptions {
   readonly clock: Clock;
-  /** Allows a target that has keys. Those that the source lacks are deleted. */
+  /** Allows a target that already has keys. Those that are not in the source are deleted. */
   readonly overwrite: boolean;
   /** Leaves the revision of the target as it is, so its fencing tokens may be lower than old ones. */
   readonly resetTokens: boolean;
-  /** Copies later changes too, until the signal is aborted. */
+  /** If set, later changes are copied too, until this signal is aborted. */
   readonly until?: AbortSignal;
   readonly report: (line: string) => void;
 }
 
-/** What a copy reads. */
+/** The registry that is copied from. */
 export interface CopySource {
   list(path: string): Promise<RegistryListing>;
 }
 
-/** Every store accepts a commit of this size at its defaults. */
+/** Max writes in one commit. Every store accepts a commit of this size with its default settings. */
 const writesMax = 100;
 const charactersMax = 50_000;
 const followPauseMs = 1000;
 const counterPath = '/registry-copy';
 
-/** Makes the lasting keys of the target equal to those of the source. Ephemeral keys come back with their owners. */
+/**
+ * Makes the persistent keys of the target equal to those of the source. Ephemeral keys are skipped, because their
+ * owners write them again.
+ */
 export async function copyRegistry(source: CopySource, target: Registry, options: CopyOptions): Promise<void> {
   const { clock, until, report } = options;
   let copied = lastingValues(await target.list('/'));
@@ -82,7 +84,10 @@ function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
   return parts;
 }
 
-/** Tokens are revisions. A database that has seen an old token would refuse all lower ones. Only a write raises the revision of etcd. */
+/**
+ * Raises the target's revision to at least `least`. Fencing tokens are revisions, and a database that has seen an old
+ * token would refuse all lower ones. Only a write raises the revision of etcd.
+ */
 async function raiseRevision(target: Registry, least: number, report: CopyOptions['report']): Promise<void> {
   let revision = await revisionOf(target);
   if (revision >= least) return;

@@ -10,7 +10,7 @@ interface EphemeralKey {
   restoring?: Promise<unknown>;
 }
 
-/** The ephemeral keys of this node, to write them again with the next session. */
+/** Remembers the ephemeral keys of this node, to write them again in the next session. */
 export class EphemeralKeys {
   readonly #context: ClientContext;
   readonly #keys = new Map<string, EphemeralKey>();
@@ -32,7 +32,10 @@ export class EphemeralKeys {
     return revision;
   }
 
-  /** Resolves when no write of `restore` is on its way for the key. The function takes the forgetting back. */
+  /**
+   * Stops restoring a key, and resolves when no write of `restore` is in flight for it. The returned function undoes
+   * that.
+   */
   async forget(path: string): Promise<() => void> {
     const key = this.#keys.get(path);
     this.#keys.delete(path);

@@ -3,7 +3,10 @@ import { within } from '../../../base/time/waiting.js';
 import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
 import { checkCommit, checkPath, checkRoot } from '../api/registry-checks.js';
 
-/** Checks the input of each call, gives it a deadline, and refuses calls after `close`. So no back end has to do that. */
+/**
+ * Wraps a back end to check the input of each call, give it a deadline, and refuse calls after `close`, so that no back
+ * end has to.
+ */
 export function guardBackend(backend: RegistryBackend, { clock, timeoutMs }: RegistryContext): RegistryBackend {
   let isClosed = false;
   const call = async <T>(run: () => Promise<T>): Promise<T> => {

@@ -8,17 +8,17 @@ import type { ClientContext } from './client-context.js';
 import type { QueuePlace } from './queue-place.js';
 import { watchPath } from './watch-path.js';
 
-/** An operator may delete the key of a lock. A lock that is held longer than this watches for it. */
+/** How long a lock is held before its key is watched. The watch detects that an operator has deleted the key. */
 const unwatchedMs = 250;
 
-/** The first place in the queue of a lock. */
+/** A granted lock: the first place in the lock's queue. */
 export class HeldLock implements RegistryLock {
   readonly name: string;
   readonly token: number;
   readonly condition: RegistryCondition;
   readonly #place: QueuePlace;
   readonly #listeners = new Subscription();
-  /** Made at the first use: many holders never ask for it. */
+  /** The controller of `lost`. Created on first use, because many holders never read it. */
   #lost: AbortController | undefined;
   #reason: unknown;
   #releasing: Promise<void> | undefined;

@@ -2,20 +2,20 @@ import { ClusterError } from '../../../base/errors.js';
 import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js';
 import { nameToPath } from '../api/registry-checks.js';
 
-/** A place in the queue of a lock, by the id of its session. */
+/** Identifies a place in the queue of a lock, by the id of its session. */
 export interface LockTicket {
   readonly name: string;
   readonly session: string;
 }
 
-/** `token` is there as soon as the place has the lock. */
+/** The state of a place in the queue. `token` is set as soon as it holds the lock. */
 export interface LockState {
   readonly token?: number;
 }
 
 /**
- * The locks of users of a console. Each has a session of its own, which only its user renews. So it ends with the process of that user, and
- * not with this node, and the node remembers nothing.
+ * Locks that this node takes on behalf of users of the console. Each has a session of its own, which only its user
+ * renews. So it ends with that user's process and not with this node, and the node keeps no state.
  */
 export class LentLocks {
   readonly #backend: RegistryBackend;
@@ -24,7 +24,7 @@ export class LentLocks {
     this.#backend = backend;
   }
 
-  /** Takes a place. If the answer is lost, the place ends with its session. */
+  /** Joins the queue of a lock. If the response is lost, the place ends with its session. */
   async enter(user: string, name: string, sessionMs: number): Promise<LockTicket & { readonly sessionMs: number }> {
     const queue = toQueue(name);
     const granted = await this.#backend.openSession(sessionMs);
@@ -44,7 +44,7 @@ export class LentLocks {
     return isFirst ? { token: own.created } : {};
   }
 
-  /** Gives the place up. A place that is lost already is no error. */
+  /** Leaves the queue, which releases the lock. A place that is already lost is not an error. */
   async leave(user: string, ticket: LockTicket): Promise<void> {
     const entry = await this.#backend.get(toPlace(toQueue(ticket.name), ticket.session), false);
     if (entry !== undefined && isOwn(entry, user, ticket)) await this.#backend.closeSession(ticket.session);
@@ -55,12 +55,15 @@ function toQueue(name: string): string {
   return nameToPath('/locks', name);
 }
 
-/** The places of nodes end with a number. */
+/** The path of a user's place. The suffix distinguishes it from the places of nodes, which end with a number. */
 function toPlace(queue: string, session: string): string {
   return `${queue}/${encodeURIComponent(session)}-login`;
 }
 
-/** No console writes a key with a session, so this proves that the session was opened for this user. */
+/**
+ * True if an entry is this user's place. No operation of the console writes a key with a session, so this proves that
+ * the session was opened for this user.
+ */
 function isOwn({ path, session, value }: RegistryEntry, user: string, ticket: LockTicket): boolean {
   return session === ticket.session && value === user && path === toPlace(toQueue(ticket.name), session);
 }

@@ -54,7 +54,8 @@ export class Locks {
     const end = (reason: ClusterError): void => ended.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
-    // The session is about to end, and the next holder would begin in the middle of this one's work.
+    // Refuse the lock on a drained node: its session is about to end, and the next holder would start in the middle of
+    // this one's work.
     const refuse = (): void =>
       end(new ClusterError('stopped', `lock ${name} was not granted, because this node stops`, { ran: false }));
     const listeners = [
@@ -105,7 +106,8 @@ export class Locks {
         listing = await place.waitBehind(before.path, listing.revision, signal);
       }
     } catch (error) {
-      // Usually the place is gone when the caller continues. A registry that does not answer must not delay the caller.
+      // Leave the queue first, so that the place is normally gone when the caller continues. The wait is bounded, so
+      // that an unresponsive registry does not delay the caller.
       await endsInTime(this.#context.clock, retryMs, place.leave());
       throw signal.aborted ? signal.reason : error;
     }
@@ -120,7 +122,10 @@ function findHolder(queue: Iterable<RegistryEntry>): Leader | undefined {
   return holder;
 }
 
-/** With `cause`, it was the registry that failed, and no other holder that was in the way. */
+/**
+ * The error for a wait that timed out. `cause` is set if the reason was a failure of the registry, and not another
+ * holder.
+ */
 function notGranted(name: string, waitMs: number, cause?: unknown): ClusterError {
   const text = `lock ${name} was not granted within ${waitMs} ms`;
   return cause === undefined
