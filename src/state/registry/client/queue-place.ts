@@ -6,14 +6,21 @@ import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { repeat, retryMs } from './waiting.js';
 
-/** One place in the queue of a lock: an ephemeral key. The oldest key of the queue holds the lock, and its revision is the token. */
+/**
+ * One waiter's position in the queue of a lock, stored as an ephemeral key. The oldest key in the queue holds the lock,
+ * and its revision is the fencing token.
+ */
 export class QueuePlace {
   readonly path: string;
   readonly session: RegistrySession;
   readonly #context: ClientContext;
   readonly #queue: string;
-  /** A write without an answer may still arrive after the place was left. This key makes the registry refuse it. */
+  /**
+   * Path of the cancellation marker. An `enter` whose outcome is unknown may still reach the registry after `leave`, so
+   * it is conditional on this key not existing.
+   */
   readonly #cancelPath: string;
+  /** Whether `enter` created the key. It is `unknown` if the commit failed but may have been applied. */
   #entered: Promise<'yes' | 'no' | 'unknown'> = Promise.resolve('no');
 
   constructor(context: ClientContext, queue: string, session: RegistrySession, serial: number) {
@@ -25,7 +32,7 @@ export class QueuePlace {
     this.#cancelPath = `/cancelled/${id}`;
   }
 
-  /** Takes the place. Resolves with the queue. */
+  /** Creates the key, and resolves with a listing of the queue. */
   async enter(value: string): Promise<RegistryListing> {
     const { backend } = this.#context;
     const conditions = [{ path: this.#cancelPath, revision: 0 }];
@@ -40,7 +47,9 @@ export class QueuePlace {
     return result.listing ?? backend.list(this.#queue, false);
   }
 
-  /** The key of this place, and the key directly before it. */
+  /**
+   * Finds this waiter's key and its predecessor in a listing of the queue. Throws if the key or the session is gone.
+   */
   locate({ entries }: RegistryListing): { readonly own: RegistryEntry; readonly before: RegistryEntry | undefined } {
     const own = entries.find(({ path }) => path === this.path);
     if (own === undefined || !this.session.isValid) throw placeLost();
@@ -52,7 +61,10 @@ export class QueuePlace {
     return { own, before };
   }
 
-  /** Waits for a change of one key, so that a release wakes only one waiter. Resolves with the queue. */
+  /**
+   * Waits until the key at `path` changes, and resolves with a new listing of the queue. Each waiter watches only its
+   * predecessor, so a release wakes one waiter.
+   */
   async waitBehind(path: string, revision: number, signal: AbortSignal): Promise<RegistryListing> {
     const ended = new AbortController();
     const listeners = [signal, this.session.lost].map((source) => onAbort(source, (reason) => ended.abort(reason)));
@@ -76,7 +88,10 @@ export class QueuePlace {
     return repeat(clock, signal, () => unlessAborted(backend.list(this.#queue, false), signal));
   }
 
-  /** Resolves after the first attempt. Further attempts follow as long as the session lives. */
+  /**
+   * Deletes the key, and resolves after the first attempt. If that fails, it retries in the background until the
+   * session ends.
+   */
   async leave(): Promise<void> {
     const { backend, clock, logger } = this.#context;
     const { path, session } = this;

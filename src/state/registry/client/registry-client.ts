@@ -38,23 +38,24 @@ import { type OwnFacts, ServiceDirectory } from './service-directory.js';
 import { SessionManager } from './session-manager.js';
 import { watchPath } from './watch-path.js';
 
-/** What a `RegistryClient` needs beside its back end. */
 export interface RegistryClientOptions extends RegistryContext {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly describe: () => OwnFacts;
-  /** An attempt to open a session has failed. */
+  /** Called when an attempt to open a session fails. */
   readonly onNoSession?: ((error: Error) => void) | undefined;
-  /** Ends the waits for locks and elections, and refuses new ones. What is held stays. */
+  /**
+   * When aborted, cancels pending waits for locks and elections, and rejects new ones. Locks that are held stay held.
+   */
   readonly drained?: AbortSignal;
 }
 
-// A misspelt condition would make a write unconditional.
+// Option names are validated, because a misspelt condition would make a write unconditional.
 const deleteNames = new Set(['ifRevision', 'lock']);
 const putNames = new Set([...deleteNames, 'ephemeral']);
 const watchNames = new Set(['afterRevision']);
 
-/** The `Registry` of one process, on any back end. It opens a session at once. */
+/** Implements `Registry` for one process, on top of any backend. It starts opening a session on construction. */
 export class RegistryClient implements Registry {
   readonly lent: LentLocks;
   readonly #context: ClientContext;
@@ -112,7 +113,7 @@ export class RegistryClient implements Registry {
     if (options.ephemeral !== true) return this.#write({ type: 'put', path, value }, options);
     const write = async (): Promise<number> =>
       this.#write({ type: 'put', path, value, session: (await this.session()).id }, options);
-    // A lock ends with the session, so what was written under it must not come back.
+    // A lock ends with its session, so a key that was written under a lock must not be restored in the next session.
     return options.lock === undefined ? this.#ephemeral.remember(path, value, write) : write();
   }
 
@@ -165,7 +166,7 @@ export class RegistryClient implements Registry {
     return this.#directory.instances$(service);
   }
 
-  /** Ends waits, watches and the session, and closes the back end. Idempotent. */
+  /** Cancels waits and watches, ends the session, and closes the backend. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -9,7 +9,7 @@ import type { ClientContext } from './client-context.js';
 import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, type KeyDifference, watchPath } from './watch-path.js';
 
-/** What the directory fills in for each entry of this node. */
+/** The fields of a directory entry that describe this node, and are the same for all of its services. */
 export type OwnFacts = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;
 
 const root = '/services';
@@ -19,6 +19,7 @@ export class ServiceDirectory {
   readonly #context: ClientContext;
   readonly #keys: Pick<Registry, 'put' | 'delete'>;
   readonly #describe: () => OwnFacts;
+  /** Number of registrations of each service by this client. It makes their instance ids unique. */
   readonly #counts = new Map<string, number>();
 
   constructor(context: ClientContext, keys: Pick<Registry, 'put' | 'delete'>, describe: () => OwnFacts) {
@@ -30,7 +31,7 @@ export class ServiceDirectory {
   async register(service: string, first: DirectoryFacts): Promise<DirectoryHandle> {
     const own = this.#describe();
     const count = (this.#counts.get(service) ?? 0) + 1;
-    // A node that restarts replaces its old entry.
+    // The id is derived from the node name, so a restarted node overwrites its old entry.
     const id = count === 1 ? own.node : `${own.node}~${count}`;
     const path = `${nameToPath(root, service)}/${id}`;
     this.#counts.set(service, count);
@@ -51,7 +52,7 @@ export class ServiceDirectory {
       return inOrder(() => this.#keys.delete(path));
     };
     await update(first).catch((error: unknown) => {
-      // The write may have happened. The next attempt takes the same id, so that the node is not listed twice.
+      // The write may have been applied. Let the next attempt reuse the id, so that the node is not listed twice.
       if (this.#counts.get(service) === count) this.#counts.set(service, count - 1);
       throw error;
     });

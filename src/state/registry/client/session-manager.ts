@@ -8,14 +8,13 @@ import type { ClientContext } from './client-context.js';
 import { TimedSession } from './timed-session.js';
 import { retryMs } from './waiting.js';
 
-/** Times of the sessions, and what their manager reports. */
 export interface SessionManagerOptions {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
-  /** Runs for each new session before others get it. */
+  /** Restores the ephemeral keys. It runs for each new session, before `session()` returns it to callers. */
   readonly restore: (session: RegistrySession) => Promise<void>;
   readonly onState: (state: RegistryState) => void;
-  /** An attempt to open a session has failed. */
+  /** Called when an attempt to open a session fails. */
   readonly onNoSession?: ((error: ClusterError) => void) | undefined;
 }
 
@@ -24,7 +23,7 @@ export class SessionManager {
   readonly #context: ClientContext;
   readonly #options: SessionManagerOptions;
   #state: RegistryState = 'connecting';
-  /** The newest session, until the registry has confirmed its end. */
+  /** The latest session, even if it is no longer valid. It is cleared when the registry has confirmed its end. */
   #session: TimedSession | undefined;
   #opening: Promise<TimedSession> | undefined;
 
@@ -34,7 +33,7 @@ export class SessionManager {
     void this.#run();
   }
 
-  /** Rejects if this attempt to open a session fails. */
+  /** Returns the current session, or opens one. Concurrent callers share one attempt, and all reject if it fails. */
   session(): Promise<TimedSession> {
     if (this.#opening === undefined && this.#session?.isValid === true) return Promise.resolve(this.#session);
     this.#opening ??= this.#open().finally(() => {
@@ -43,7 +42,7 @@ export class SessionManager {
     return this.#opening;
   }
 
-  /** Ends the session, so that others get its locks at once. Call it after `stopped` is aborted. */
+  /** Ends the session, so that its locks are released immediately. Call it after `stopped` is aborted. */
   async close(): Promise<void> {
     const { backend, logger, stopped } = this.#context;
     const session = this.#session;
@@ -69,7 +68,7 @@ export class SessionManager {
 
   async #open(): Promise<TimedSession> {
     const { backend, clock, stopped } = this.#context;
-    // Listeners of the old session may ask for the next one. They must find this attempt.
+    // Abort listeners of the old session may call `session()`. Yield first, so that they find `#opening` set.
     await Promise.resolve();
     try {
       await this.#closeOld();
@@ -93,7 +92,10 @@ export class SessionManager {
     }
   }
 
-  /** The registry may still have the old session. Its holders get the whole margin before their locks go to others. */
+  /**
+   * Closes the previous session, which may still exist in the registry. It first waits out the safety margin, so that
+   * lock holders can stop before others acquire their locks.
+   */
   async #closeOld(): Promise<void> {
     const { backend, clock, stopped } = this.#context;
     stopped.throwIfAborted();
@@ -113,11 +115,11 @@ export class SessionManager {
       if (session.isValid) this.#change(from, to);
     };
     const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
-    // The time of the session has been running while its opening waited for a leader.
+    // The session timeout counts from the open request, which may have waited for a leader.
     await sleep(clock, Math.max(0, askedAt + heartbeatMs - clock.now()));
     while (session.isValid) {
       const sentAt = clock.now();
-      // Renewals that come together share one round of the voters.
+      // Align renewals to a time grid: those that arrive together share one confirmation round of the voters.
       const nextAt = nextOnGrid(clock, heartbeatMs);
       const cancel = clock.setTimer(after(sentAt, heartbeatMs), suspend);
       try {

@@ -2,10 +2,13 @@ import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../
 import { ClusterError } from '../../../base/errors.js';
 import type { RegistrySession } from '../api.js';
 
-/** The rest of the session time is a margin for clocks of different speed, and for the holder of a lock to stop its work. */
+/**
+ * Fraction of the session timeout during which the client treats its session as valid. The rest is a safety margin for
+ * clock drift, and for lock holders to stop their work.
+ */
 const validShare = 0.8;
 
-/** A session as its owner sees it. Its time counts from the moment when the last confirmed renewal was sent. */
+/** The client's view of a session. Its timeout counts from when the last confirmed renewal was sent. */
 export class TimedSession implements RegistrySession {
   readonly id: string;
   readonly sessionMs: number;
@@ -35,7 +38,7 @@ export class TimedSession implements RegistrySession {
     return this.#sentAt + this.sessionMs - this.#clock.now();
   }
 
-  /** An answer that comes too late does not make the session valid again. */
+  /** Records a confirmed renewal that was sent at `sentAt`. A late confirmation does not revive an expired session. */
   renewed(sentAt: MonotonicMs): void {
     if (!this.isValid) {
       this.end();

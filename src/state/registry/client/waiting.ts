@@ -3,10 +3,10 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { retry, type RetryPlan } from '../../../base/time/retry.js';
 
-/** The pause before a failed call is repeated. */
+/** Delay before a failed registry call is retried. */
 export const retryMs = 200;
 
-/** Repeats a call during an outage, until the signal is aborted. */
+/** Retries an idempotent call during an outage, until the signal is aborted. */
 export function repeat<T>(clock: Clock, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   const plan: RetryPlan = {
     budget: 'registry',

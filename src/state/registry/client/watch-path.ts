@@ -10,7 +10,10 @@ import type { ClientContext } from './client-context.js';
 import { retryMs } from './waiting.js';
 import { checkRoot } from '../api/registry-checks.js';
 
-/** See `Registry.watch`. */
+/**
+ * Implements `Registry.watch`. After a transient error it resumes from the last revision that it has seen. If that
+ * revision was compacted, it starts over with a snapshot, unless the caller gave `afterRevision`.
+ */
 export function watchPath(context: ClientContext, path: string, afterRevision?: number): Observable<RegistryEvent> {
   const { backend, clock, stopped } = context;
   return new Observable((subscriber) => {
@@ -50,7 +53,7 @@ export function watchPath(context: ClientContext, path: string, afterRevision?: 
 /** One key before and after an event. */
 export type KeyDifference = readonly [before: RegistryEntry | undefined, after: RegistryEntry | undefined];
 
-/** Applies an event to a copy of the watched keys, and returns what has changed. */
+/** Applies an event to a local cache of the watched keys, and returns the keys that changed. */
 export function applyEvent(copy: Map<string, RegistryEntry>, event: RegistryEvent): readonly KeyDifference[] {
   const next = new Map<string, RegistryEntry | undefined>();
   if (event.type === 'snapshot') {

@@ -4,13 +4,13 @@ import type { Work } from '../../../host/commands/command.js';
 import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/answers.js';
 
-/** What these commands need of the voters. */
+/** Reads and changes the set of voters, either directly or through the console. */
 export interface ShownVoters {
   voters(): Promise<ReadonlyMap<string, Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'> | Error>>;
   changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
 }
 
-/** `scalebus registry voters status`. Fails if no voter leads. */
+/** `scalebus registry voters status`. Fails if there is no leader. */
 export async function showVoters({ print }: Work, voters: ShownVoters): Promise<void> {
   let hasLeader = false;
   for (const [address, status] of await voters.voters()) {

@@ -7,13 +7,16 @@ import type { LockState, LockTicket } from '../client/lent-locks.js';
 import { TimedSession } from '../client/timed-session.js';
 import type { CommandLock, LockSource } from './run-locked.js';
 
-/** How often a command that waits asks whether it has the lock. */
+/** Interval at which a waiting command polls whether it has acquired the lock. */
 const waitingPeriodMs = 250;
 
-/** The console counts real time. */
+/** A real clock rather than an injected one, because the console measures sessions in real time. */
 const clock = new NodeClock();
 
-/** Locks as a command with a login gets them. The command judges the time of its session itself, so it is safe also if the console goes away. */
+/**
+ * Acquires locks through the console's HTTP API, for a command that uses a login. The command tracks the session
+ * timeout itself, so the lock stays safe if the console becomes unreachable.
+ */
 export function lockAtConsole(work: NodeWork, sessionMs: number): LockSource {
   return { lock: (name, { waitMs }) => acquire(work, name, sessionMs, waitMs) };
 }
@@ -62,7 +65,10 @@ async function keepRenewing(work: NodeWork, ticket: LockTicket, session: TimedSe
   }
 }
 
-/** Never rejects: a session that is not renewed ends by its time, and one that is refused ends at once. */
+/**
+ * Renews the session, and never rejects. If the console refuses the renewal, the session ends immediately. After any
+ * other error it is left to time out.
+ */
 async function renew(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<LockState> {
   const sentAt = clock.now();
   try {

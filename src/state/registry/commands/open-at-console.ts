@@ -7,7 +7,7 @@ import type { CopySource } from '../client/copy-registry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import type { ShownVoters } from './change-voters.js';
 
-/** What the addresses of a console can do with the registry too. */
+/** The registry operations that are also available through the console's HTTP API. */
 export interface RegistryBasics extends ShownVoters {
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'> & {
     list(path: string, options: RegistryReadOptions): Promise<{ readonly entries: readonly RegistryEntry[] }>;
@@ -16,7 +16,10 @@ export interface RegistryBasics extends ShownVoters {
 
 type VoterRow = { readonly address: string } & (VoterStatus | { readonly role: 'down'; readonly error: string });
 
-/** The keys below a path and then their changes, as a console gives them. With `afterRevision` there is no snapshot. */
+/**
+ * Watches a path through the console: a snapshot of its keys, and then their changes. With `afterRevision` there is no
+ * snapshot.
+ */
 export async function* watchAtConsole(
   work: NodeWork,
   path: string,
@@ -24,7 +27,7 @@ export async function* watchAtConsole(
 ): AsyncIterable<RegistryEvent> {
   let revision = afterRevision;
   if (revision === undefined) {
-    // The revision comes first, so a change during the listing is given again, and is never missed.
+    // Read the revision before the keys, so that a concurrent change may be repeated but is never missed.
     const first = new URLSearchParams({ path, limit: '1' });
     ({ revision } = await work.askConsole<{ readonly revision: number }>(`registry?${first.toString()}`));
     yield { type: 'snapshot', revision, ...(await openAtConsole(work).registry.list(path, {})) };
@@ -33,7 +36,10 @@ export async function* watchAtConsole(
   yield* work.followConsole<RegistryEvent>(`registry/live?${query.toString()}`);
 }
 
-/** The source of a copy. Only all keys together come with their secrets, and that is recorded. The last round follows Ctrl-C. */
+/**
+ * Reads keys through the console for `registry copy`. Only an export of the whole registry includes secrets, and it is
+ * audited. Requests outlast an interrupt, because the final pass runs after Ctrl-C.
+ */
 export function exportAtConsole({ askConsole }: NodeWork): CopySource {
   const options = { outlastsInterrupt: true };
   return {
@@ -50,7 +56,10 @@ export function exportAtConsole({ askConsole }: NodeWork): CopySource {
   };
 }
 
-/** The registry as a command with a login gets it. The console checks the rights, and records the changes. */
+/**
+ * Accesses the registry through the console, for a command that uses a login. The console checks permissions and audits
+ * changes.
+ */
 export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {
   const readPage = async (path: string, stale: boolean, after: string, limit: string) => {
     const query = new URLSearchParams({ path, stale: String(stale), after, limit });
@@ -76,7 +85,7 @@ export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {
     },
     changeVoters: async (change, address) => {
       if (change === 'remove') return askConsole('registry/voters/remove', { address });
-      // A console connects only to members, so it takes a name.
+      // The console connects only to members, so it takes a node name instead of an address.
       const member = (await askConsole<readonly MemberView[]>('members')).find((one) => one.address === address);
       return askConsole('registry/voters/add', { node: member?.name ?? '' });
     },

@@ -21,7 +21,7 @@ import { exportAtConsole, openAtConsole, type RegistryBasics, watchAtConsole } f
 import { runLocked } from './run-locked.js';
 import { escapeControls } from '../../../base/log-text.js';
 
-/** A registry by the address of a node that knows its voters, or by a file that names another server. */
+/** Where to find a registry: the address of a node that knows its voters, or a config file for an external store. */
 export type RegistryPlace = { readonly address: string } | { readonly file: string };
 
 /** A connection to a registry. */
@@ -29,7 +29,7 @@ export interface OpenRegistry extends Voters {
   readonly registry: Registry;
 }
 
-/** Connects to a registry while `use` runs. */
+/** Connects to a registry, runs `use`, and disconnects. */
 export type WithRegistry = (
   work: Work,
   target: RegistryPlace & {
@@ -41,6 +41,7 @@ export type WithRegistry = (
 ) => Promise<void>;
 
 type Flags = { readonly file?: string; readonly sessionMs?: number };
+/** An operation as it is recorded in the audit log. */
 type Change = readonly [action: string, subject: string];
 
 const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
@@ -48,9 +49,12 @@ const stale = flag('--stale', 'accept a stale response, which needs no majority'
 const aboutRevision = 'only if the key has this revision';
 const shownCharacters = 100;
 
-/** `scalebus registry …`. A guest of the voters is made like a node, so the command line says how. */
+/**
+ * Creates the `scalebus registry` commands. The CLI injects `withRegistry`, because a guest of the voters is
+ * constructed like a node.
+ */
 export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
-  /** A change goes into the audit log of the node, unless a file names the registry and no node is used. */
+  /** Changes are reported to the node's audit log, unless a config file names the registry and no node is involved. */
   const use: Use = (work, flags, run, change) => {
     const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
     const runAt = (place: RegistryPlace): Promise<void> =>
@@ -216,7 +220,9 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
   ];
 }
 
-/** Makes a change that goes past the node of the guest, and then tells the audit log of that node. */
+/**
+ * Runs a change that bypasses the node to which the guest is connected, and then reports it to that node's audit log.
+ */
 async function reportChange(
   { guest, terminal, timeoutMs }: GuestWork,
   [action, subject]: Change,
@@ -236,7 +242,7 @@ async function reportChange(
   }
 }
 
-/** Ends when the command is interrupted. */
+/** Prints the keys below `path` and their changes, until the command is interrupted. */
 function watchKeys(
   { terminal, print }: Work,
   registry: Registry,
@@ -266,7 +272,7 @@ function withoutLastSlash(path: string): string {
   return path.length > 1 && path.endsWith('/') ? path.slice(0, -1) : path;
 }
 
-/** Control characters in a value must not reach the terminal. */
+/** Formats an entry for the terminal. The value is truncated, and its control characters are escaped. */
 function entryToLine({ path, value, revision, session }: RegistryEntry): string {
   const shown = escapeControls(value.slice(0, shownCharacters)) + (value.length > shownCharacters ? '…' : '');
   return `${path} = ${shown}  (revision ${revision}${session === undefined ? '' : ', ephemeral'})`;

@@ -14,17 +14,16 @@ interface LockInput {
   readonly sessionMs: number;
 }
 
-/** What the command needs of its lock. */
 export type CommandLock = Pick<RegistryLock, 'token' | 'isHeld' | 'lost' | 'release'>;
 
-/** A registry, or a console. */
+/** Acquires locks, either from a registry or through the console. */
 export interface LockSource {
   lock(name: string, options: { readonly signal: AbortSignal; readonly waitMs: number }): Promise<CommandLock>;
 }
 
 const hasGroups = process.platform !== 'win32';
 
-/** `scalebus registry lock`: runs a command while the lock is held, and ends it when the lock is lost. */
+/** `scalebus registry lock`: runs a command while the lock is held, and terminates it if the lock is lost. */
 export async function runLocked(terminal: Terminal, registry: LockSource, input: LockInput): Promise<void> {
   const { name, waitMs = Infinity } = input;
   const { clock, signal } = terminal;
@@ -44,7 +43,7 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   const [command = '', ...args] = input.command;
   const { clock } = terminal;
   const env = { ...terminal.env, SCALEBUS_LOCK_TOKEN: String(lock.token) };
-  // With a process group of its own, a signal reaches the children of the command too.
+  // The command gets its own process group, so that signals also reach its children.
   const child = spawn(command, args, { env, stdio: 'inherit', detached: hasGroups });
   const guard = startGuard(child, (error) =>
     terminal.note(`the command outlives a kill of this process: ${error.message}`),
@@ -52,7 +51,7 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   const listeners = [onAbort(terminal.signal, () => signalAll(child, 'SIGTERM'))];
   const end = (): void => {
     signalAll(child, 'SIGTERM');
-    // The lock is lost a fifth of the session time before another process can get it.
+    // `lost` fires a fifth of the session timeout before another process can get the lock. Kill halfway through.
     listeners.push(clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalAll(child, 'SIGKILL')));
   };
   listeners.push(onAbort(lock.lost, end));
@@ -70,7 +69,10 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   }
 }
 
-/** After `kill -9` this process can end nothing. A shell notices that its input has closed, and ends the command. */
+/**
+ * Starts a watchdog shell that kills the command's process group when the shell's stdin closes. This covers `kill -9`
+ * of this process, which then cannot clean up.
+ */
 function startGuard({ pid }: ChildProcess, onError: (error: Error) => void): ChildProcess | undefined {
   if (!hasGroups || pid === undefined) return undefined;
   const script = `read line; kill -s KILL -- -${pid}`;
@@ -85,7 +87,7 @@ function signalAll({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   try {
     process.kill(hasGroups ? -pid : pid, signal);
   } catch (error) {
-    // All processes have ended already.
+    // ESRCH means that all processes have already exited.
     if (readField(error, 'code') !== 'ESRCH') throw error;
   }
 }

@@ -3,29 +3,38 @@ import { ClusterError } from '../../../base/errors.js';
 import { askStatus } from './ask-status.js';
 import type { VoterDeps } from './voter-deps.js';
 
-/** A node waits for the dials that begin this soon after its start. A later one would make a node unready that serves already. */
+/**
+ * Only dials that begin this soon after startup delay the node's readiness. A later dial would mark a node as not ready
+ * while it is already serving.
+ */
 const waitingMs = 10_000;
-/** A host name may lead to the machine of the last start for some time. So an address without an answer is dialed again for this long. */
+/**
+ * How long after startup an unresponsive address is redialed. After a restart, a host name may still resolve to the
+ * previous machine for a while.
+ */
 const redialingMs = 60_000;
 const redialMs = 2000;
 
-/** Finds out which node has the address of a voter. The list may have host names, and the members other addresses. */
+/**
+ * Resolves voter addresses to node names. Comparing addresses is not enough, because the voter list may use host names
+ * while members announce other addresses.
+ */
 export class AddressOwners {
   readonly #deps: Pick<VoterDeps, 'clock' | 'dial'>;
   readonly #startedAt: number;
-  /** The name of the node at each address of the last check; `undefined` until another node has answered. */
+  /** Node name for each address of the last `check`. It is `undefined` until another node has responded there. */
   readonly #nodes = new Map<string, string | undefined>();
   readonly #awaited = new Set<string>();
   readonly #redials = new Map<string, CancelTimer>();
   #isStopped = false;
 
-  /** `dial` is that of the `RegistryServer`, which notes each address that leads to this node itself. */
+  /** `dial` must be that of the `RegistryServer`, which records each address that leads back to this node. */
   constructor(deps: Pick<VoterDeps, 'clock' | 'dial'>) {
     this.#deps = deps;
     this.#startedAt = deps.clock.now();
   }
 
-  /** The first dial of this address has not ended, so it may be one of this node. */
+  /** Whether the first dial of `address` is still pending, so that it may yet turn out to be this node's own. */
   isAwaited(address: string): boolean {
     return this.#awaited.has(address);
   }
@@ -34,7 +43,7 @@ export class AddressOwners {
     return this.#nodes.get(address);
   }
 
-  /** Dials the addresses that are new and that no member has, and forgets those that are missing now. */
+  /** Dials each new address that no member announces, and forgets the addresses that are no longer listed. */
   check(addresses: readonly string[], members: readonly { readonly name: string; readonly address: string }[]): void {
     if (this.#isStopped) return;
     for (const known of this.#nodes.keys()) if (!addresses.includes(known)) this.#nodes.delete(known);

@@ -7,7 +7,10 @@ import type { DialChannel } from './channel.js';
 const answerMs = 3000;
 const redialMs = 100;
 
-/** Asks the node at an address one question, over a channel of its own. Resolves with the status, or with the reason why there is none. */
+/**
+ * Sends one `status` or `enlist` query to the node at `address`, over a dedicated channel. Resolves with the status, or
+ * with the error if there is none.
+ */
 export function askStatus(
   { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },
   address: string,
@@ -31,7 +34,7 @@ export function askStatus(
           else if (answer?.type === 'error') end(new ClusterError(answer.code, answer.message));
         },
         closed: (error) => {
-          // A node closes channels until it has loaded the module of the registry.
+          // A node closes incoming channels until it has loaded the registry module, so dial again.
           if (error === undefined) endAttempt = clock.setTimer(after(clock.now(), redialMs), attempt);
           else end(error);
         },
@@ -43,7 +46,7 @@ export function askStatus(
   });
 }
 
-/** Asks again while the node is silent, until `timeoutMs` has passed. A refusal ends it at once. */
+/** Repeats `askStatus` while it times out, until `timeoutMs` has passed. Any other error is returned immediately. */
 export async function awaitStatus(
   links: Parameters<typeof askStatus>[0],
   address: string,
@@ -58,7 +61,7 @@ export async function awaitStatus(
   }
 }
 
-/** Asks all voters. The list of the voter with the longest log counts. */
+/** Fetches the status of all voters. The voter list is taken from the `known` node with the highest commit index. */
 export async function askVoters(
   links: Parameters<typeof askStatus>[0],
   known: readonly string[],

@@ -8,17 +8,25 @@ import type { Query } from '../machine/requests.js';
 import type { RegistryListing } from '../api/registry-backend.js';
 import type { Channel } from './channel.js';
 
+/** Size at which buffered responses are sent without waiting for the end of the turn. */
 const messageBytes = 0x4_0000;
 const followsMax = 100_000;
-/** A follower of a quiet path hears of the revision this often, so that it can continue at the next leader. */
+/**
+ * Number of revisions between progress reports. They keep the watch of a quiet path at a recent revision, from which it
+ * can resume at the next leader.
+ */
 const progressRevisions = 1000;
 
-/** A client as a voter sees it. The answers of one turn are sent together. */
+/**
+ * The server side of one client's channel. It tracks the client's watches, and batches the responses of one event-loop
+ * turn.
+ */
 export class Caller {
   readonly #channel: Channel;
   readonly #clock: Clock;
   readonly #follows = new Map<number, Unlisten>();
   #writer: ByteWriter | undefined;
+  /** Revision of the last progress report. */
   #progress = 0;
   #isClosed = false;
 
@@ -43,7 +51,7 @@ export class Caller {
     this.answer({ type: 'error', id, code, message: withoutCode(message) });
   }
 
-  /** Answers a `get` or a `list`. */
+  /** Responds to a `get` or `list` query, stale or not. */
   read({ type, id, subject }: Query, store: KeyStore): void {
     if (type === 'list' || type === 'stale-list') {
       this.result(id, 1, store.list(subject));

@@ -1,29 +1,29 @@
 import type { Clock } from '../../../base/clock.js';
 import type { ClusterError } from '../../../base/errors.js';
 
-/** A connection for whole messages. They arrive in order until it closes. */
+/** A message-oriented connection. Messages arrive whole and in order until it closes. */
 export interface Channel {
-  /** The bytes MUST NOT change afterwards. Messages wait while the channel connects. */
+  /** The caller MUST NOT modify the bytes afterwards. Messages are queued while the channel connects. */
   send(message: Uint8Array): void;
-  /** The own listener gets no more calls. */
+  /** Closes the channel. The listener on this side gets no more calls. */
   close(): void;
 }
 
-/** It is never called inside a call of its channel. */
+/** Receives the events of a channel. It is never called synchronously from `send` or `close`. */
 export interface ChannelListener {
-  /** The listener may keep the bytes. */
+  /** The listener may retain the bytes. */
   message(message: Uint8Array): void;
-  /** `error`: why the channel could not connect. */
+  /** `error` is set if the channel could not connect. */
   closed(error?: ClusterError): void;
 }
 
 /** Connects to the node at an address. */
 export type DialChannel = (address: string, listener: ChannelListener) => Channel;
 
-/** Takes a channel that another side has opened. */
+/** Accepts a channel that a peer has opened. */
 export type AcceptChannel = (channel: Channel) => ChannelListener;
 
-/** A channel to the voter in this process. */
+/** Opens an in-memory channel to the voter in this process. */
 export function openLocalChannel(clock: Clock, accept: AcceptChannel, near: ChannelListener): Channel {
   const closed = new Set<'near' | 'far'>();
   const end = (own: 'near' | 'far', other: 'near' | 'far'): Channel => {

@@ -13,7 +13,7 @@ import type {
 } from '../api/registry-backend.js';
 import { VoterCalls, type VoterCallsDeps } from './voter-calls.js';
 
-/** The voters as a back end. */
+/** Implements `RegistryBackend` with calls to the embedded Raft voters. */
 export class EmbeddedBackend implements RegistryBackend {
   readonly #calls: VoterCalls;
   readonly #client: string;
@@ -33,7 +33,7 @@ export class EmbeddedBackend implements RegistryBackend {
   }
 
   async commit({ conditions = [], writes }: RegistryCommit, listPath?: string): Promise<CommitResult> {
-    // The commit is encoded later, and the caller may use its lists again.
+    // Copy the arrays: the commit is encoded later, and the caller may reuse them.
     const commit = { conditions: [...conditions], writes: [...writes] };
     const { value: revision, listing } = await this.#calls.call({
       type: 'commit',
@@ -62,7 +62,7 @@ export class EmbeddedBackend implements RegistryBackend {
     await this.#calls.call({ type: 'close', id: this.#nextId(), session });
   }
 
-  /** Resolves when the change is committed. Adding a voter twice, or removing it twice, is no error. */
+  /** Resolves when the change is committed. Adding or removing a voter twice is not an error. */
   async changeVoters(change: 'add' | 'remove', address: string): Promise<void> {
     await this.#query(change, address);
   }

@@ -3,53 +3,72 @@ import { type Answer, decodeAnswers, type VoterStatus } from '../machine/answers
 import { encodeQueries } from '../machine/requests.js';
 import type { Channel, DialChannel } from './channel.js';
 
-/** What a client needs to reach the voters. */
 export interface FinderDeps {
   readonly clock: Clock;
   readonly dial: DialChannel;
-  /** The addresses of the voters, as far as options and members name them. */
+  /** The voter addresses that are known from the options and from other members. */
   readonly voters: () => readonly string[];
 }
 
-/** What a `LeaderFinder` reports. */
 export interface FinderListener {
   answered(answer: Exclude<Answer, { type: 'status' }>): void;
-  /** There is another leader, or none. What was sent to the old one gets no answer. */
+  /** The leader has changed or was lost. Requests sent to the old leader will get no response. */
   leaderChanged(): void;
 }
 
+/** An open channel to one voter address. */
 interface Contact {
   readonly address: string;
   readonly channel: Channel;
   status?: VoterStatus;
-  /** Why this voter does not vote. */
+  /** The reason that this voter has reported for not voting, such as a full disk. */
   fault?: string | undefined;
-  /** When the status was last asked for. */
+  /** When the last status query was sent. */
   askedAt: number;
-  /** Since when a question has been without any answer. */
+  /** When the pending status query was sent. Any message from the voter resets it to `undefined`. */
   silentSince: number | undefined;
 }
 
-/** The leader is asked at every second calm tick. The time is shorter than these two, because a timer is never exact. */
+/**
+ * Interval between status queries to the leader. It is a little under two idle ticks of `VoterCalls`, so that every
+ * second tick sends one despite timer jitter.
+ */
 const pingMs = 400;
-/** After this time without an answer of the leader, the other voters are asked too. */
+/** If the leader has not responded for this long, the other voters are queried too. */
 const suspectMs = 400;
-/** A connection that is silent for this long is dialed again. */
+/** A channel that is silent for this long is closed and dialed again. */
 const redialMs = 5000;
-/** Calls wait this long for a leader: the longest election timeout, and some time for the vote. */
+/** How long calls wait for a leader: the longest election timeout, plus some time for the vote. */
 const electionMsMax = 2200;
-/** The same while a majority of the voters answers: a busy machine needs seconds for a handover. Voters that elect nobody for longer cannot reach each other, or are too slow to serve. */
+/**
+ * How long calls wait for a leader while a majority of the voters responds. A busy machine needs seconds for a
+ * handover. Voters that take longer to elect a leader cannot reach each other, or are too slow to serve.
+ */
 const slowElectionMsMax = 10_000;
 const statusQuery = encodeQueries([{ type: 'status', id: 0, subject: '', revision: 0 }]);
 
-/** Keeps a channel to the leader. While there is none, or while it is silent, it asks all voters. */
+/**
+ * Maintains a client's channel to the leader. `VoterCalls` drives it through `tick`.
+ *
+ * While the leader responds, it is pinged and all other channels are closed. While there is no leader, or it is silent,
+ * every known address is sent status queries. A voter is adopted when it reports that it leads, in a higher term than
+ * the current leader if there is one. The leader is dropped when it reports another role or term, when its channel
+ * closes, or after `redialMs` of silence. Each change is reported through `leaderChanged`.
+ *
+ * A search becomes overdue after `electionMsMax`. It is then an outage, unless a majority responds, which extends the
+ * wait to `slowElectionMsMax`.
+ */
 export class LeaderFinder {
   readonly #deps: FinderDeps;
   readonly #listener: FinderListener;
   readonly #contacts = new Map<string, Contact>();
   #leader: Contact | undefined;
-  /** The status with the newest list of voters. */
+  /** The status with the newest voter list: that of a leader, or else the one with the highest commit index. */
   #newest: VoterStatus | undefined;
+  /**
+   * When the search for a leader began, or `undefined` while the leader responds. For the first search it is set in the
+   * future, as a grace period.
+   */
   #troubleSince: number | undefined;
 
   constructor(deps: FinderDeps, listener: FinderListener) {
@@ -61,7 +80,7 @@ export class LeaderFinder {
     return this.#leader?.channel;
   }
 
-  /** An index that the log has reached. */
+  /** A log index that is known to be committed. */
   get index(): number {
     return this.#newest?.index ?? 0;
   }
@@ -70,7 +89,7 @@ export class LeaderFinder {
     return [...new Set([...(this.#newest?.voters ?? []), ...this.#deps.voters()])];
   }
 
-  /** What the voters that run but do not vote say about the cause. */
+  /** The errors reported by voters that are running but cannot vote. */
   get faults(): readonly string[] {
     return [...this.#contacts.values()].flatMap(({ fault }) => fault ?? []);
   }
@@ -79,12 +98,12 @@ export class LeaderFinder {
     return this.#troubleSince !== undefined;
   }
 
-  /** No leader has answered for longer than an election usually takes. */
+  /** Whether no leader has responded for longer than an election normally takes. */
   get isOverdue(): boolean {
     return this.#troubleMs >= electionMsMax;
   }
 
-  /** No leader is to be expected soon. */
+  /** Whether a leader is unlikely to appear soon, so that calls should fail immediately. */
   get isOutage(): boolean {
     return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.hearsMajority);
   }
@@ -93,7 +112,7 @@ export class LeaderFinder {
     return this.#troubleSince === undefined ? 0 : this.#deps.clock.now() - this.#troubleSince;
   }
 
-  /** Counts ids, because a voter may have several addresses. */
+  /** Whether a majority of the voters responds. It counts ids, because a voter may have several addresses. */
   get hearsMajority(): boolean {
     const heard = new Set<string>();
     for (const contact of this.#contacts.values()) {
@@ -104,7 +123,7 @@ export class LeaderFinder {
     return heard.size > (this.#newest?.voters.length ?? Infinity) / 2;
   }
 
-  /** The channel for stale reads: to the voter that answers and has applied most. */
+  /** Returns the channel for stale reads: that of the responsive voter with the highest commit index. */
   findReadable(): Channel | undefined {
     let best: Contact | undefined;
     for (const contact of this.#contacts.values()) {
@@ -115,7 +134,10 @@ export class LeaderFinder {
     return best?.channel;
   }
 
-  /** `lateMs`: how long this process stood still. That time says nothing about the voters. */
+  /**
+   * Runs the timeouts and sends status queries. `lateMs` is how long this process was stalled, which does not count
+   * against the voters.
+   */
   tick(lateMs: number): void {
     const now = this.#deps.clock.now();
     if (this.#troubleSince !== undefined && now - lateMs - this.#troubleSince < electionMsMax) {
@@ -136,7 +158,7 @@ export class LeaderFinder {
       return;
     }
     for (const address of this.addresses) {
-      // The first search gets more time: the voters may be starting too.
+      // The first search gets extra time, because the voters may also be starting.
       this.#troubleSince ??= leader?.silentSince ?? now + electionMsMax;
       this.#ask(this.#contacts.get(address) ?? this.#dial(address));
     }

@@ -12,15 +12,18 @@ const refusals = {
   forgotten: { code: 'link-lost', message: 'the registry no longer knows whether this write has happened' },
 } as const;
 
-/** Serves the clients during one leadership, from the moment when the leader knows all that is committed. */
+/**
+ * Serves client requests during one period of leadership. It is created once the leader has committed its whole log.
+ */
 export class LeaderService {
   readonly changes: VoterChanges;
   readonly #deps: VoterDeps;
   readonly #machine: RaftMachine;
   readonly #state: ReplicatedState;
   readonly #deadlines: SessionDeadlines;
-  /** By index in the log. */
+  /** Proposed batches that wait to be committed, by log index. */
   readonly #proposed = new Map<number, readonly [Caller, CommandBatch]>();
+  /** Queries that wait for a majority to confirm the leadership, by read id. */
   readonly #reads = new Map<number, readonly [Caller, readonly Query[]]>();
 
   constructor(deps: VoterDeps, machine: RaftMachine, state: ReplicatedState, group: string) {
@@ -37,7 +40,7 @@ export class LeaderService {
     else for (const { id } of batch.commands) caller.fail(id, refusals.overloaded);
   }
 
-  /** Applies an entry that a client waits for. Returns false for any other entry. */
+  /** Applies an entry that a client is waiting for, and responds. Returns false for any other entry. */
   apply(index: number): boolean {
     const proposed = this.#proposed.get(index);
     if (proposed === undefined) return false;
@@ -48,7 +51,10 @@ export class LeaderService {
     return true;
   }
 
-  /** Answers when a majority has confirmed this leader. A voter never uses a `readId` twice. */
+  /**
+   * Starts a linearizable read, which is served once a majority has confirmed this leader. A voter never reuses a
+   * `readId`.
+   */
   read(readId: number, caller: Caller, queries: readonly Query[]): void {
     this.#reads.set(readId, [caller, queries]);
     this.#machine.read(readId);
@@ -66,7 +72,7 @@ export class LeaderService {
   tick(): void {
     const ended = this.#deadlines.check(this.#deps.clock.now());
     const commands = ended.map((session): Command => ({ type: 'close', id: 0, session }));
-    // If the log takes nothing now, the next tick retries.
+    // If the proposal is refused, the next tick retries it.
     for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
       this.#machine.propose(bytes);
     }

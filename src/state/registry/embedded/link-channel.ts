@@ -6,13 +6,16 @@ import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/
 import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.js';
 
 const partBytes = 0x10_0000;
-/** The metadata of each part but the last. */
+/** Metadata that marks each chunk of a message except the last. */
 const moreFollows = Uint8Array.of(1);
 const creditWindow = 1024;
-/** Enough for a listing of a full registry. A channel with a longer message, or a longer queue, is closed. */
+/**
+ * Limit on an incoming message and on the send queue; exceeding it closes the channel. It fits a listing of a full
+ * registry.
+ */
 const bytesMax = 0x1000_0000;
 
-/** Dials channels with a function that makes a link for the caller alone. */
+/** Returns a dialer that runs each channel over a dedicated link from `dialLink`. */
 export function dialOverLinks(clock: Clock, dialLink: (address: string) => Promise<Link>): DialChannel {
   return (address, listener) => {
     const channel = new LinkChannel(clock, () => listener);
@@ -24,21 +27,23 @@ export function dialOverLinks(clock: Clock, dialLink: (address: string) => Promi
   };
 }
 
-/** Takes a stream of the kind `registry`. */
+/** Accepts an incoming RSocket stream of the kind `registry` as a channel. */
 export function acceptOverLink(clock: Clock, { stream }: IncomingStream, accept: AcceptChannel): StreamSink {
   stream.request(creditWindow);
   return new LinkChannel(clock, accept, stream);
 }
 
+/** A `Channel` over an RSocket request-channel stream. Messages are split into chunks, and sent as credit allows. */
 class LinkChannel implements Channel, StreamSink {
   readonly #clock: Clock;
   #listener: ChannelListener | undefined;
   #stream: Stream | undefined;
-  /** The link, if this side has dialed it. */
+  /** The link, if this side dialed it. It is closed with the channel. */
   #ownLink: Link | undefined;
   #isOpen = true;
   #queue: (readonly [metadata: Uint8Array, part: Uint8Array])[] = [];
   #queuedBytes = 0;
+  /** The chunks received so far of an incomplete message. */
   #parts: ByteWriter | undefined;
   #received = 0;
 

@@ -12,13 +12,15 @@ import { type VoterData, VoterReplay } from './voter-records.js';
 import { findAddress } from '../../../base/address.js';
 import { findIp } from '../../../base/ip-range.js';
 
-/** What a voter starts with. */
 export interface OpenedVoter {
   readonly data: VoterData;
   readonly disk: VoterDisk;
 }
 
-/** Reads the data of a voter, or makes a new voter. Rejects with `damaged` if no other voter can replace what is damaged. */
+/**
+ * Loads the stored state of a voter, or creates a new voter. If the data is corrupt, the node starts over as a new
+ * voter. If it is the only voter, this rejects with `damaged` instead, unless `acceptDamage` is set.
+ */
 export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
   const { storage } = deps;
   if (storage === undefined) return { data: continueAfterLoss(deps, newVoter(deps)), disk: noDisk };
@@ -30,7 +32,7 @@ export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
     if (error.code !== 'damaged') throw error;
     const data = await recover(deps, storage, mark, error);
     const generation = mark.generation + 1;
-    // A crash may have ended an earlier attempt.
+    // An earlier recovery may have crashed after it created this log.
     if ((await storage.logs.list()).includes(logName(generation))) await storage.logs.remove(logName(generation));
     const disk = new LogDisk(await openLog(storage, generation, 'refuse'), storage.state, generation);
     return begin(data, disk).catch(async (failure: unknown) => {
@@ -40,7 +42,10 @@ export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
   }
 }
 
-/** The data of the voter in a folder that no node uses, if it has one. Rejects with `damaged`. */
+/**
+ * Reads the voter stored in a data directory that no node is using, if there is one. Rejects with `damaged` if it is
+ * corrupt.
+ */
 export async function readVoter(storage: NodeStorage): Promise<VoterData | undefined> {
   const { generation, end } = readMark(storage.state);
   if (end === 0) return undefined;
@@ -52,7 +57,9 @@ export async function readVoter(storage: NodeStorage): Promise<VoterData | undef
   }
 }
 
-/** Replaces the voter in a folder that no node uses. Without `data`, its node is no voter any more. */
+/**
+ * Replaces the voter in a data directory that no node is using. If `data` is undefined, the node is no longer a voter.
+ */
 export async function replaceVoter(storage: NodeStorage, data: VoterData | undefined): Promise<void> {
   const { logs, state } = storage;
   for (const name of await logs.list()) if (/^registry-\d+$/.test(name)) await logs.remove(name);
@@ -91,11 +98,14 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
   }
 }
 
-/** What a killed process has written may not be on the disk yet. So each start stores everything again before the voter says anything. */
+/**
+ * Writes a checkpoint and the mark before the voter sends any message. Every start does this, because the writes of a
+ * killed process may be readable without being synced.
+ */
 async function begin(data: VoterData, disk: VoterDisk, hasMark = false): Promise<OpenedVoter> {
   await disk.checkpoint(data);
   await disk.mark(logOf(data).voters.length).catch((error: unknown) => {
-    // The log may use the last free space and the mark may not. The old one is still true.
+    // The log may use the reserved space while the mark may not. The previous mark is still valid.
     if (!hasMark || readField(error, 'code') !== 'disk-full') throw error;
   });
   return { data, disk };
@@ -135,7 +145,7 @@ async function replay(log: Log, damage: 'refuse' | 'skip'): Promise<VoterData | 
   const records = new VoterReplay();
   const cursor = new RecordCursor();
   const reader = log.read(log.first);
-  // Records of a killed process become readable when they are synced.
+  // Records written by a killed process become readable only once they are synced.
   await log.stored();
   while (reader.position < log.end) {
     for (const batch of await reader.next(0x40_0000)) {
@@ -159,12 +169,15 @@ function newVoter({ createId }: VoterDeps): VoterData {
   return { id: createId(), group: '', vote: { term: 0, vote: '' }, snapshot: undefined, entries: [], commit: 0 };
 }
 
-/** The log of a voter, with its list of voters. */
+/** Builds the Raft log of a voter, which also yields its voter list. */
 export function logOf({ snapshot, entries }: VoterData): RaftLog {
   return new RaftLog(snapshot ?? { index: 0, term: 0, voters: [] }, entries);
 }
 
-/** A copy at another site would dial the voters of its original, and vote there under the id of one of them. Host names may be mere aliases. */
+/**
+ * Throws if the data directory was copied from a cluster with other addresses. The copy would dial the original voters,
+ * and vote under the id of one of them. Only IP addresses are compared, because host names may be aliases.
+ */
 function refuseMovedCopy({ firstVoters, address }: VoterDeps, data: VoterData): void {
   const { voters } = logOf(data);
   const stored = voters.map((voter) => voter.address);
@@ -176,7 +189,10 @@ function refuseMovedCopy({ firstVoters, address }: VoterDeps, data: VoterData): 
   throw new ClusterError('invalid-options', `${difference}: ${todo}`);
 }
 
-/** The only voter can move: with `registry: true` it may get another port at each start, and it leaves loopback when it grows into a cluster. */
+/**
+ * Updates the stored address of a sole voter that has moved. With `registry: true` it may get a new port at each start,
+ * and it leaves loopback when it grows into a cluster.
+ */
 function withOwnAddress(deps: VoterDeps, data: VoterData): VoterData {
   const { firstVoters, address } = deps;
   const [only, ...others] = logOf(data).voters;
@@ -185,7 +201,11 @@ function withOwnAddress(deps: VoterDeps, data: VoterData): VoterData {
   return hasMoved ? restartAlone(deps, data, applyAll(data)) : data;
 }
 
-/** Revisions jump to the time in milliseconds, and far beyond the readable ones. So tokens still grow, and watches begin with a snapshot. */
+/**
+ * Creates a new sole voter from whatever data is readable, without its sessions. The revision jumps to the wall clock
+ * in milliseconds, and at least far beyond the last readable one, so that fencing tokens still grow and watches restart
+ * with a snapshot.
+ */
 function continueAfterLoss(deps: VoterDeps, data: VoterData): VoterData {
   const { revision, entries } = applyAll(data).store.content();
   const store = new KeyStore({
@@ -197,7 +217,7 @@ function continueAfterLoss(deps: VoterDeps, data: VoterData): VoterData {
   return restartAlone(deps, { ...fresh, group: fresh.id }, new ReplicatedState(store));
 }
 
-/** The state after the whole log, which a voter would commit as soon as it leads. */
+/** Returns the state after applying the whole log, all of which the voter would commit on becoming leader. */
 export function applyAll({ snapshot, entries }: VoterData): ReplicatedState {
   const state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
   for (const [place, { kind, data }] of entries.entries()) {
@@ -207,6 +227,7 @@ export function applyAll({ snapshot, entries }: VoterData): ReplicatedState {
   return state;
 }
 
+/** Replaces the log with a snapshot of `state` in a new term, in which this node is the only voter. */
 function restartAlone({ address }: VoterDeps, data: VoterData, state: ReplicatedState): VoterData {
   const index = logOf(data).last + 1;
   const term = data.vote.term + 1;

@@ -15,9 +15,9 @@ import { VoterDriver } from './voter-driver.js';
 
 const reopenMs = 1000;
 const foundingMs = 200;
-/** It is normal that the other voters start a little later. */
+/** How long bootstrapping waits before it logs a warning. It is normal for the other voters to start a little later. */
 const foundingQuietMs = 10_000;
-/** The faults after which a voter is opened again. */
+/** The disk errors after which the voter is reopened, each with advice for the operator. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'disk-full': 'free space on its disk, and it resumes automatically',
   'disk-failed': 'check its disk; it resumes automatically when the disk works',
@@ -27,26 +27,48 @@ function isDiskFault(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code in remedies;
 }
 
-/** The part of a node in the embedded registry. Every node says where the voters are, and some nodes are voters. */
+/**
+ * The server side of the embedded registry, which runs on every node. It accepts channels from clients and voters.
+ * Every node responds to status queries, so that clients can find the voters. Requests that need the leader go to the
+ * local `VoterDriver`; if that does not lead, the client gets a status instead.
+ *
+ * A node starts without a voter. It opens one if its data directory has one, if the options name it as an initial
+ * voter, or when a leader enlists it. After a disk error the voter stops, and is reopened from the disk every
+ * `reopenMs` until that works. Any other failure needs a restart.
+ *
+ * At most one voter runs at a time. A new registry is bootstrapped only by the first initial voter, and only when all
+ * initial voters respond and are empty.
+ */
 export class RegistryServer {
-  /** Messages that no correct node sends. Each one closes its channel. */
+  /** Number of malformed messages received. Each one closes its channel. */
   malformed = 0;
   readonly #deps: VoterDeps;
   readonly #onChange: (status: VoterStatus) => void;
   readonly #firstVoters: readonly string[];
-  /** The options may name this node by a host name. A dial of such an address shows that it is this node. */
+  /**
+   * Addresses known to lead to this node. The options may use a host name for it, which is added once a dial shows that
+   * it is this node.
+   */
   readonly #ownAddresses: Set<string>;
-  /** With true for clients that have asked for the status. They hear of each change. */
+  /**
+   * All connected callers. The value is true for clients that have queried the status, which are notified of each
+   * change.
+   */
   readonly #callers = new Map<Caller, boolean>();
   #voter: VoterDriver | undefined;
+  /** The latest attempt to open the voter. It stays set after success, so that the voter is opened only once. */
   #opening: Promise<VoterDriver> | undefined;
   #cancelFounding: CancelTimer | undefined;
   #cancelReopening: CancelTimer | undefined;
-  /** Why the voter does not vote at present. */
+  /** Why the voter is not voting, and a function that clears the warning raised for it. */
   #fault: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
   #isStopped = false;
+  /** Whether this node has, since its start, been in the voter list as the only voter with its address. */
   #hasVoted = false;
-  /** A full list loses the address of this node before it gets its new id. The node waits for that until this time. */
+  /**
+   * Time until which this node may be waiting for readmission. When a voter in a full list is replaced, its address is
+   * removed before its new id is added.
+   */
   #replacedUntil = -Infinity;
 
   readonly dial: VoterDeps['dial'];
@@ -93,14 +115,15 @@ export class RegistryServer {
     return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#firstVoters };
   }
 
-  /** This node has a data folder, and has not been a voter since its start. */
+  /** Whether this node has a data directory, and has not been a voter since its start. */
   get mayAwaitVote(): boolean {
     return !this.#hasVoted && this.#deps.storage !== undefined;
   }
 
   /**
-   * The other voters count on this address, but it has lost its disk and has not been admitted again. Until then the registry cannot lose
-   * a further voter. `lists` has the voters as each of the others knows them. All must agree, because one of them may be out of date.
+   * Whether the other voters list this node's address although it has lost its data and is not yet readmitted. Until it
+   * is, the registry cannot afford to lose another voter. `lists` holds the voter list of each other voter. All must
+   * agree, because one may be out of date.
    */
   awaitsVote(lists: readonly (readonly string[])[]): boolean {
     if (!this.mayAwaitVote || this.#fault !== undefined) return false;
@@ -112,7 +135,7 @@ export class RegistryServer {
     return this.#ownAddresses.has(address) || this.owners.isAwaited(address);
   }
 
-  /** Starts the voter if the options or the data folder say that this node is one. */
+  /** Starts the voter if the options or the data directory say that this node is one. */
   async start(): Promise<void> {
     const { storage, address } = this.#deps;
     const wasVoter = storage !== undefined && readMark(storage.state).end > 0;
@@ -120,13 +143,13 @@ export class RegistryServer {
       if (wasVoter) await this.#open();
       if (this.#firstVoters.includes(address)) await this.#beFirstVoter();
     } catch (error) {
-      // The node starts without its vote, so that it can delete data and use the other voters.
+      // Start without voting, so that the node can still delete data and use the other voters.
       if (!isDiskFault(error)) throw error;
       this.#onFault(error);
     }
   }
 
-  /** See `VoterDriver.handOver`. */
+  /** Transfers leadership to another voter, if this node leads. */
   async handOver(): Promise<void> {
     await this.#voter?.handOver();
   }
@@ -165,7 +188,10 @@ export class RegistryServer {
     return { message, closed };
   }
 
-  /** Returns false for a malformed message. A node that does not lead answers with its status. */
+  /**
+   * Handles a client message, and returns false if it is malformed. A node that is not the leader responds with its
+   * status.
+   */
   #serve(caller: Caller, bytes: Uint8Array): boolean {
     const batch = bytes.length <= entryBytesMax ? decodeCommands(bytes) : undefined;
     if (batch !== undefined) {
@@ -178,7 +204,7 @@ export class RegistryServer {
     return true;
   }
 
-  /** Returns false for a query that needs the leader. */
+  /** Serves a query that does not need the leader. Returns false for any other query. */
   #answerHere(caller: Caller, query: Query): boolean {
     const store = this.#voter?.state.store;
     if (query.type === 'status') {
@@ -194,7 +220,7 @@ export class RegistryServer {
 
   #sendStatus(caller: Caller): void {
     caller.answer({ type: 'status', id: 0, status: this.status });
-    // No call has the id 0, so clients of older releases ignore this.
+    // No call has the id 0, so clients of older releases ignore this error.
     if (this.#fault !== undefined) caller.fail(0, this.#fault.reason);
   }
 
@@ -223,14 +249,14 @@ export class RegistryServer {
       return Promise.reject(new ClusterError('unavailable', `node ${this.#deps.nodeName} is stopping`));
     }
     this.#opening ??= this.#openVoter().catch((error: unknown) => {
-      // The next attempt may find space on the disk.
+      // Allow another attempt, which may find free space on the disk.
       this.#opening = undefined;
       throw error;
     });
     return this.#opening;
   }
 
-  /** See `VoterDriver.eraseHistory`. A node that is no voter has nothing to erase. */
+  /** Removes overwritten and deleted values from the voter's disk. Does nothing if this node is not a voter. */
   async eraseHistory(): Promise<void> {
     if (this.#fault !== undefined) throw this.#fault.reason;
     await this.#voter?.eraseHistory();
@@ -269,16 +295,19 @@ export class RegistryServer {
     this.#changed();
   }
 
-  /** The stopped voter has more in its memory than on its disk. So a new one reads the disk, as after a restart. */
+  /**
+   * Replaces a failed voter with one that is read from the disk, as after a restart. The old one cannot resume, because
+   * its memory is ahead of its disk.
+   */
   async #reopen(): Promise<void> {
     const { storage } = this.#deps;
-    // A request to become a voter may have opened it meanwhile.
+    // An `enlist` request may have reopened the voter in the meantime.
     await Promise.allSettled([this.#opening]);
     if (this.#isStopped || this.#fault === undefined) return;
     const opening = (async () => {
-      // A checkpoint that fails half-way would use up the little space that there is.
+      // Probe first, because a checkpoint that fails halfway would use up the little free space.
       if (storage !== undefined) await probeDisk(storage.state);
-      // Closing can only repeat the error that has stopped the voter.
+      // Ignore errors: closing can only repeat the one that stopped the voter.
       await Promise.allSettled([this.#voter?.stop()]);
       return this.#openVoter();
     })();
@@ -299,7 +328,7 @@ export class RegistryServer {
     const { status } = this;
     const { log, self } = this.#voter?.machine ?? {};
     const own = log?.voters.find(({ id }) => id === self);
-    // A voter that it replaces has the same address, and counts for the majority until it is removed.
+    // A replaced voter has the same address, and counts towards the majority until it is removed.
     this.#hasVoted ||= log?.voters.filter(({ address }) => address === own?.address).length === 1;
     if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
       this.#replacedUntil = this.#deps.clock.now() + changeMsMax;
@@ -337,14 +366,17 @@ export class RegistryServer {
 
   #foundIfFirst(voter: VoterDriver): void {
     const { storage } = this.#deps;
-    // A voter that began alone and is empty after damage had other voters. They still have the registry.
+    // A sole initial voter is reset after corruption only if other voters had joined. They still have the registry.
     if (this.#firstVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
     if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
       void this.#found(voter, this.#deps.clock.now() + foundingQuietMs);
     }
   }
 
-  /** The first of the first voters begins the registry when all of them answer and are empty. So a lost disk never begins a second one. */
+  /**
+   * Bootstraps the registry, retrying until all initial voters respond, are empty and have the same voter list. Only
+   * the first initial voter runs this. A voter that has lost its disk therefore never creates a second registry.
+   */
   async #found(voter: VoterDriver, warnAt: number): Promise<void> {
     const { clock, announced, logger } = this.#deps;
     if (voter.isStopped || voter.machine.log.last > 0) return;

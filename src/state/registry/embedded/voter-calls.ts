@@ -9,9 +9,8 @@ import { slowVotersHint } from '../api/voters.js';
 import type { Channel } from './channel.js';
 import { type FinderDeps, LeaderFinder } from './leader-finder.js';
 
-/** What a client of the voters needs. */
 export interface VoterCallsDeps extends FinderDeps {
-  /** Random, and new for each client. */
+  /** Random id of this client. It is never reused. */
   readonly client: string;
   readonly timeoutMs: number;
 }
@@ -21,10 +20,11 @@ interface Call {
   readonly deadline: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: ClusterError) => void;
-  /** How often it was sent to a leader. */
+  /** Number of times that the request was sent to a leader. */
   sent: number;
+  /** A commit index known when the request was first sent. If it was applied, its entry has a higher index. */
   sinceIndex: number;
-  /** Where a stale read was sent while there was no leader. */
+  /** The channel on which a stale read was sent while there was no leader. */
   readAt?: Channel;
 }
 
@@ -32,18 +32,21 @@ const callsMax = 100_000;
 const searchTickMs = 50;
 const calmTickMs = 250;
 
-/** The error of a cluster without voters. */
+/** The error for a cluster that has no voters. */
 export function noRegistryError(): ClusterError {
   const todo =
     'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
   return new ClusterError('not-found', `this cluster has no registry: ${todo}`);
 }
 
-/** Sends the requests of one turn together to the leader, and repeats those without an answer at the next leader. */
+/**
+ * The client of the voters. It sends the requests of one event-loop turn to the leader as a batch, and resends pending
+ * requests when the leader changes. Resending is safe, because the voters deduplicate commands by client and id.
+ */
 export class VoterCalls {
   readonly #deps: VoterCallsDeps;
   readonly #finder: LeaderFinder;
-  /** In the order of their ids. */
+  /** Pending calls by id. Insertion order is the order of both ids and deadlines. */
   readonly #calls = new Map<number, Call>();
   readonly #followers = new Map<number, ChangeFollower>();
   #unsent: Call[] = [];
@@ -59,7 +62,7 @@ export class VoterCalls {
     this.#tickIn(0);
   }
 
-  /** Each request MUST have a higher id than the one before. */
+  /** Each request MUST have a higher id than the previous one. */
   call(request: Command | Query): Promise<Result> {
     const { clock, timeoutMs } = this.#deps;
     return new Promise((resolve, reject) => {
@@ -118,10 +121,13 @@ export class VoterCalls {
     }
   }
 
-  /** Stale reads go to any voter. Other calls wait for the election, and fail at once when it takes too long. */
+  /**
+   * Handles calls while there is no leader. Stale reads go to any voter. Other calls wait for the election, and fail
+   * immediately once it has taken too long.
+   */
   #withoutLeader(calls: Iterable<Call>): void {
     const { addresses, isOutage, isOverdue } = this.#finder;
-    // The error of the deadline would not say that the call had no effect, so the call ends just before it.
+    // Fail just before the deadline, because `deadline-exceeded` would not say that the call had no effect.
     const dueAt = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
     const readable = this.#finder.findReadable();
     for (const call of calls) {
@@ -139,7 +145,7 @@ export class VoterCalls {
 
   #onLeader(): void {
     for (const [id, follower] of this.#followers) {
-      // A follower that was never sent has received nothing, so it can wait for the next leader.
+      // A watch that was never sent has received nothing, so it can wait for the next leader.
       if (this.#calls.get(id)?.sent === 0) continue;
       this.#followers.delete(id);
       this.#calls.delete(id);
@@ -159,7 +165,7 @@ export class VoterCalls {
     if (call === undefined) return;
     this.#calls.delete(answer.id);
     if (answer.type === 'result') call.resolve(answer);
-    // This leader has not taken the command, but an earlier one may have.
+    // This leader refused the command, but an earlier one may have accepted it.
     else if (answer.code === 'overloaded' && call.sent > 1) call.reject(new ClusterError('link-lost', answer.message));
     else call.reject(new ClusterError(answer.code, answer.message));
   }

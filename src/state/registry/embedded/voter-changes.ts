@@ -6,38 +6,53 @@ import { askStatus } from './ask-status.js';
 import type { Caller } from './caller.js';
 import type { VoterDeps } from './voter-deps.js';
 
-/** A voter that has not answered for this long counts as down. */
+/** A voter that has not responded for this long counts as down. */
 const silentMs = 1000;
-/** A removal waits this long for silent voters: they may be slow, and a new leader has heard of few. The command waits 10 s. */
+/**
+ * How long a removal waits for silent voters before it is refused. They may only be slow, and a new leader has had few
+ * responses yet. The command itself waits 10 s.
+ */
 const patienceMs = 5000;
-/** Time for one change of the list of voters. */
+/** Timeout of one change to the voter list. */
 export const changeMsMax = 60_000;
 
-/** A new voter has caught up if it lacks at most this many entries. Under load it never has all of them at a tick. */
+/**
+ * A new voter counts as caught up if it is at most this many entries behind. Under load it never has all of them at a
+ * tick.
+ */
 const lagMax = 1000;
 const replacedText = 'a voter had lost its data and has joined as a new voter';
 
-/** A change that is tried at each tick. It returns true when it is committed, and throws if it is refused. */
+/** A change that is attempted at each tick. It returns true once it is committed, and throws if it is refused. */
 type Step = () => boolean;
 
 interface Removal {
-  /** Needed while two voters have the address. */
+  /** Selects the voter while two voters share the address. */
   readonly id?: string;
-  /** Until then, too many silent voters are no reason to refuse. */
+  /** Until this time, too many silent voters delay the removal instead of failing it. */
   readonly waitsUntil?: number;
 }
 
-/** What a leader does about the list of voters: it adds and removes them on request, and replaces a voter that has lost its disk. */
+/**
+ * The leader's side of membership changes. It adds and removes voters on request, and replaces a voter that has lost
+ * its data. Each change is a `Step` that is retried at every tick until it is committed.
+ */
 export class VoterChanges {
-  /** The addresses of voters that get the log before they vote, by id. */
+  /** Addresses of new voters, by id. They receive the log before they are in the voter list. */
   readonly newcomers: Map<string, string> = new Map();
   readonly #deps: VoterDeps;
   readonly #machine: RaftMachine;
   readonly #group: string;
-  /** They are dropped with the leadership: the client repeats its request at the next leader. */
+  /**
+   * Pending changes. They are discarded when leadership ends, and the client repeats its request at the next leader.
+   */
   readonly #steps = new Set<() => void>();
+  /** When the last status query to each address finished, or `Infinity` while one is being handled. */
   readonly #askedAt = new Map<string, number>();
-  /** The last leader may have removed this voter only to make space for its new id. It is asked until it answers, or until `untilMs`. */
+  /**
+   * A voter that the previous leader may have removed only to make room for its new id. It is queried until it
+   * responds, or until `untilMs`.
+   */
   #dropped: { readonly voter: Voter; readonly untilMs: number } | undefined;
 
   constructor(deps: VoterDeps, machine: RaftMachine, group: string) {
@@ -73,8 +88,9 @@ export class VoterChanges {
   }
 
   /**
-   * The new voter is added before the old one is removed, so the next leader can finish what this one has begun. A full list has no space for
-   * both. There the new one gets the log, the old one is removed, and the new one is added. One entry for both changes would allow two majorities.
+   * Replaces a silent voter if its node now has a new id. The new id is added before the old one is removed, so that
+   * the next leader can finish the job. A full list has no room for both: there the new voter catches up, the old one
+   * is removed, and then the new one is added. A single entry for both changes would allow two disjoint majorities.
    */
   async #replace({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
@@ -95,7 +111,10 @@ export class VoterChanges {
     }
   }
 
-  /** A node has the log of this registry under a new id only if a leader was admitting it. A voter that an operator has removed does not. */
+  /**
+   * Completes a replacement that the previous leader began. A node has this registry's log under a new id only if a
+   * leader was admitting it, so a voter that an operator removed is not added back.
+   */
   async #finishReplacing({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
     this.#askedAt.set(address, Infinity);
@@ -113,7 +132,10 @@ export class VoterChanges {
     }
   }
 
-  /** The list no longer has the address, so nobody retries after a failure. */
+  /**
+   * Adds a voter whose old id was already removed. A failure is logged for the operator, because the address is no
+   * longer in the list and nothing will retry.
+   */
   async #admitDropped(voter: Voter): Promise<void> {
     try {
       await this.#repeat(() => !this.#hasAddressTwice() && this.#admit(voter));
@@ -125,13 +147,13 @@ export class VoterChanges {
     }
   }
 
-  /** Another voter is being replaced, and takes two places until its old id is removed. */
+  /** Whether a replacement is in progress. It occupies two places in the list until the old id is removed. */
   #hasAddressTwice(): boolean {
     const { voters } = this.#machine.log;
     return new Set(voters.map(({ address }) => address)).size < voters.length;
   }
 
-  /** A new voter has the log, but the list is full. */
+  /** Whether a new voter has caught up but cannot be added, because the list is full. */
   #waitsForSpace(id: string): boolean {
     const { log, progress } = this.#machine;
     if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
@@ -178,7 +200,7 @@ export class VoterChanges {
       const todo = 'First start or remove the voters that are down. If they run, check their CPU load and their disks';
       throw refusal(`without ${address} there would be no majority, because ${cause}. ${todo}`);
     }
-    // The next leader removes this one, so no election interrupts the clients.
+    // A leader hands over and lets its successor remove it, so that no election timeout interrupts the clients.
     if (voter.id === machine.self) machine.transfer(this.#deps.clock.now());
     else machine.removeVoter(voter.id, this.#deps.clock.now());
     return false;
@@ -210,7 +232,7 @@ export class VoterChanges {
   }
 }
 
-/** The voter that the last change has removed from a full list, if no other voter has its address. */
+/** Returns the voter that the last change removed from a full list, unless another voter has its address. */
 function findDropped({ log }: RaftMachine): Voter | undefined {
   const before = log.votersIndex > log.start ? log.votersAt(log.votersIndex - 1) : [];
   if (before.length < votersMax) return undefined;

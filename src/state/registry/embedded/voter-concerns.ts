@@ -9,7 +9,10 @@ const undialed: Omit<Concern, 'subject'> = {
   remedy: 'Check DNS and the firewall, and stop no other voter. If it has just moved, wait until DNS has its address.',
 };
 
-/** One warning for each voter that does not answer at its address. `drain` looks for their subjects. */
+/**
+ * Returns one warning for each voter that does not respond at its address. `drain` depends on the format of their
+ * `subject`.
+ */
 export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string) => Reach): readonly Concern[] {
   const answering = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
   const majority = Math.floor(voters.length / 2) + 1;
@@ -28,7 +31,10 @@ export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string
   });
 }
 
-/** Only too few voters fail. After a voter was replaced or removed, the running nodes have the old option until their next restart, which does no harm. */
+/**
+ * Reports a difference between the voters in the options and the actual ones. Only too few voters is a risk. After a
+ * voter was replaced or removed, running nodes have the old option until they restart, which is harmless.
+ */
 export function compareVoters(named: readonly string[] | 'self', voters: readonly string[]): readonly HealthFinding[] {
   if (named === 'self' || named.length === 0) return [];
   const [wanted, actual] = [named, voters].map((list) => list.toSorted().join(', '));
@@ -43,7 +49,7 @@ export function compareVoters(named: readonly string[] | 'self', voters: readonl
   return [{ ...about, kind: voters.length < Math.min(named.length, 3) ? 'at-risk' : 'notice' }];
 }
 
-/** Judges the size of all keys and values. */
+/** Reports when the total size of all keys and values nears or reaches its limit. */
 export function checkRegistrySize(bytes: number): readonly HealthFinding[] {
   const percent = Math.floor((100 * bytes) / stateLimits.bytesMax);
   if (percent < 80) return [];

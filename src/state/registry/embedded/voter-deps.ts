@@ -5,7 +5,7 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';
 
-/** What the parts of a voter take from their node. */
+/** The dependencies that the node provides to all parts of a voter. */
 export interface VoterDeps {
   readonly nodeName: string;
   readonly address: string;
@@ -15,13 +15,14 @@ export interface VoterDeps {
   readonly concerns: Concerns;
   readonly storage: NodeStorage | undefined;
   readonly dial: DialChannel;
-  /** Makes an id that no other voter or client has. */
+  /** Returns an id that no other voter or client has. */
   readonly createId: () => string;
-  /** The voters that the options name, sorted. */
+  /** Addresses of the initial voters from the options, sorted. `self` means that this node is the only one. */
   readonly firstVoters: readonly string[] | 'self';
+  /** Lets a sole voter continue with the readable part of corrupt data. */
   readonly acceptDamage: boolean;
-  /** The voters that other members announce. */
+  /** The voter addresses that other members announce. */
   readonly announced: () => readonly string[];
-  /** The least growth of the log between two snapshots. Simulations make it small. */
+  /** Minimum growth of the log between two snapshots. Simulations set it low. */
   readonly snapshotBytes: number;
 }

@@ -7,20 +7,23 @@ import { checkpointRecords, type VoterData } from './voter-records.js';
 
 type VoterCheckParts = Pick<LogCheckParts, 'clock' | 'logger' | 'rewrite'>;
 
-/** Stores the records of a voter in order. After one failure, everything later fails too. */
+/** Stores the records of a voter in order. After one write fails, all later writes fail too. */
 export interface VoterDisk {
-  /** Resolves when the records survive a power failure. */
+  /** Resolves when the records are synced. */
   append(records: readonly LogRecord[]): Promise<void>;
-  /** The same, and it frees the space of all earlier records. With `erases` they leave the disk at once, and not with their file. */
+  /**
+   * Stores the voter's whole state, and frees the space of earlier records. With `erases`, these are removed from the
+   * disk immediately, instead of when their whole file becomes obsolete.
+   */
   checkpoint(data: VoterData, erases?: boolean): Promise<void>;
-  /** Notes outside of the log how long the log is. */
+  /** Records the length of the log and the number of voters in the `LogMark`. */
   mark(voters: number): Promise<void>;
-  /** Begins to look for damage and for deleted files in the background. The caller stops the check. */
+  /** Starts a background check for corruption and deleted files. The caller must stop it. */
   startCheck?(parts: VoterCheckParts): LogCheck;
   close(): Promise<void>;
 }
 
-/** The disk of a single voter without a data folder. */
+/** The disk of a sole voter without a data directory. It stores nothing. */
 export const noDisk: VoterDisk = {
   append: () => Promise.resolve(),
   checkpoint: () => Promise.resolve(),
@@ -28,30 +31,35 @@ export const noDisk: VoterDisk = {
   close: () => Promise.resolve(),
 };
 
-/** A log cannot know that its last file is missing or shortened. This note in the state store shows it. */
+/**
+ * The expected length of the log, stored separately in the state store. The log alone cannot detect that its last file
+ * is missing or truncated.
+ */
 export interface LogMark {
-  /** The number in the name of the log. A damaged log stays for inspection, and the next one takes its place. */
+  /** The number in the log's name. A corrupt log is left for inspection, and the next generation replaces it. */
   readonly generation: number;
-  /** The records before this one were synced. */
+  /** All records before this sequence number were synced. */
   readonly end: number;
-  /** The number of voters; 0 if it is not known. */
+  /** The number of voters, or 0 if unknown. */
   readonly voters: number;
 }
 
-/** All numbers are 0 if there is no mark. */
+/** Reads the `LogMark`. All fields are 0 if there is none. */
 export function readMark(state: StateStore): LogMark {
   const reader = new ByteReader(state.table('registry').get('mark') ?? emptyBytes);
   return { generation: reader.varint(), end: reader.varint(), voters: reader.varint() };
 }
 
-/** Stores the mark once more, which shows cheaply whether the disk has space. Rejects with `disk-full` or `disk-failed`. */
+/** Rewrites the mark, as a cheap test of whether the disk accepts writes. Rejects with `disk-full` or `disk-failed`. */
 export async function probeDisk(state: StateStore): Promise<void> {
   const table = state.table('registry');
   table.put('mark', table.get('mark') ?? emptyBytes);
   await state.stored();
 }
 
-/** A `VoterDisk` on one log. It only appends: an entry that replaces another one is a later record. */
+/**
+ * A `VoterDisk` on one append-only log. A Raft entry is overwritten by appending a later record with the same index.
+ */
 export class LogDisk implements VoterDisk {
   readonly #log: Log;
   readonly #state: StateStore;
@@ -71,14 +79,15 @@ export class LogDisk implements VoterDisk {
 
   async checkpoint(data: VoterData, erases = false): Promise<void> {
     const [first] = await this.#store(checkpointRecords(data), erases);
-    // A start reads whole files and refuses damage anywhere in them, so the check must see whole files too.
+    // Trim at a file boundary. Startup rejects corruption anywhere in a file, so the background check must also cover
+    // whole files.
     this.#log.trim(this.#log.findFileStart?.(first) ?? first);
   }
 
   async mark(voters: number): Promise<void> {
     const writer = new ByteWriter(32);
     for (const count of [this.#generation, this.#log.end, voters]) writer.varint(count);
-    // Like the log, because a change that frees a full disk needs the registry.
+    // Use the reserved space, as the log does, because a change that frees a full disk needs the registry.
     this.#state.write([{ table: 'registry', key: 'mark', value: writer.view() }], 'reserve');
     await this.#state.stored();
   }
@@ -88,17 +97,20 @@ export class LogDisk implements VoterDisk {
   }
 
   async close(): Promise<void> {
-    // The caller of a failed write has its error.
+    // A failed write has already been reported to its caller.
     await Promise.allSettled([this.#stored]);
     await this.#log.close();
   }
 
-  /** Resolves with the sequence of the first record. The next records are appended while these are synced. */
+  /**
+   * Appends and syncs records, and resolves with the sequence number of the first. Later records are appended while
+   * these are being synced.
+   */
   #store(records: readonly LogRecord[], beginsFile = false): Promise<[number, ...unknown[]]> {
     const appended = this.#appended.then(() => this.#appendAll(records, beginsFile));
     const stored = Promise.all([appended, appended.then(() => this.#log.stored()), this.#stored]);
     this.#appended = appended;
-    // Without the values, so that the chain holds no memory.
+    // Drop the results, so that the promise chain retains no memory.
     this.#stored = stored.then(() => undefined);
     return this.#stored.then(() => stored);
   }

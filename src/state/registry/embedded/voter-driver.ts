@@ -21,24 +21,38 @@ import type { VoterDisk } from './voter-disk.js';
 import { decodePeerMessage, VoterPeers } from './voter-peers.js';
 import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.js';
 
+/** Minimum interval between two writes of the commit index and the `LogMark`. */
 const markMs = 1000;
-/** What an entry costs in memory beside its data. */
+/** Memory that an entry uses in addition to its data. */
 const entryOverheadBytes = 256;
-/** With this many snapshots on their way to the disk, a voter ignores the others. Otherwise a disk that hangs would fill the memory. */
+/**
+ * With this many checkpoints waiting for the disk, a voter ignores Raft messages. Otherwise a hung disk would fill the
+ * memory.
+ */
 const openCheckpointsMax = 3;
-/** A leader hands over if its disk has stored nothing for this long, while the other voters have. */
+/** A leader hands over if its disk has synced nothing for this long, while the other voters have. */
 const hangingMs = 2000;
 const { heartbeatMs, electionMs } = defaultRaftRules;
 
-/** What a `VoterDriver` reports. */
 export interface VoterListener {
-  /** This voter begins or ends to serve clients, or the voters have changed. */
+  /** This voter has started or stopped serving clients, or the voter list has changed. */
   changed(): void;
-  /** This voter has stopped by itself. Only a new one, opened from the disk, can take its place. */
+  /** This voter has stopped after an error. It can only be replaced by a new one that is opened from the disk. */
   failed(error: ClusterError): void;
 }
 
-/** Runs Raft and the replicated state of one voter, with its disk, timers and channels. */
+/**
+ * The driver of one voter. It connects the pure `RaftMachine` and the `ReplicatedState` to the disk, the timers and the
+ * channels to other voters. `RegistryServer` creates it, and passes it Raft messages and client requests.
+ *
+ * Clients are served only while `#service` exists. It is created when this voter leads and has committed its whole log,
+ * and discarded when leadership ends or a transfer begins. Messages, ticks and completed writes reach the machine
+ * through `#guard`, and are followed by a flush. A leader defers the flush to the end of the event-loop turn, to batch
+ * its work.
+ *
+ * Any failed write or exception stops the driver for good. It can no longer know what is on its disk, so it must send
+ * no more messages.
+ */
 export class VoterDriver {
   readonly machine: RaftMachine;
   state: ReplicatedState;
@@ -47,15 +61,24 @@ export class VoterDriver {
   readonly #check: LogCheck | undefined;
   readonly #peers: VoterPeers;
   readonly #listener: VoterListener;
+  /** This voter's id, the id of the registry that it belongs to (`group`), and its current term and vote. */
   readonly #own: Pick<VoterData, 'id' | 'group' | 'vote'>;
   #service: LeaderService | undefined;
   #readId = 0;
+  /** When this voter, as leader, was last in contact with a majority. */
   #majorityAt = 0;
+  /** Estimated memory of the entries applied since the last checkpoint. It triggers the next snapshot. */
   #grownBytes = 0;
+  /** Number of checkpoints that are not yet synced. */
   #openCheckpoints = 0;
+  /** The commit index and number of voters at the last `#mark`, and its time. */
   #marked = { commit: 0, voters: 0, at: -Infinity };
-  /** The last stored entry, and how long a committed entry behind it has waited for the disk at the last tick. */
+  /**
+   * Detects a hung disk. As of the last tick (`at`): the last synced index, and how long a later, committed entry has
+   * waited to be synced.
+   */
   #behind = { stored: 0, waitedMs: 0, at: 0 };
+  /** The voter list of which the listener was last notified. */
   #voters: readonly Voter[] = [];
   #cancelTimer: CancelTimer | undefined;
   #isFlushDue = false;
@@ -77,7 +100,7 @@ export class VoterDriver {
     );
     this.machine.resume(data.commit, clock.now());
     this.#setTimer();
-    // The memory has everything. A failure stops this voter, which reports it.
+    // A corrupt log is rewritten from memory, which has all data. If that fails, this voter stops and reports it.
     this.#check = disk.startCheck?.({ clock, logger, rewrite: () => this.eraseHistory() });
   }
 
@@ -93,14 +116,17 @@ export class VoterDriver {
     return { role: this.#role(), node: this.#deps.nodeName, voter, group, term, index, isolatedMs, voters };
   }
 
-  /** The voters that do not answer or cannot be dialed. A follower hears only its leader, so it names none. */
+  /**
+   * Returns warnings for voters that do not respond or cannot be dialed. A follower returns none, because it is in
+   * contact only with its leader.
+   */
   findConcerns(): readonly Concern[] {
     const role = this.#role();
     if (this.#isStopped || (role !== 'leader' && role !== 'candidate')) return [];
     return findVoterConcerns(this.machine.log.voters, (id) => this.#peers.reachOf(id));
   }
 
-  /** Begins a new registry. All voters MUST be empty. */
+  /** Bootstraps a new registry. All voters MUST be empty. */
   found(voters: readonly Voter[]): void {
     if (this.#isStopped || this.machine.log.last > 0) return;
     this.#own.group = this.#own.id;
@@ -108,7 +134,7 @@ export class VoterDriver {
     this.#flushLater();
   }
 
-  /** Takes a message of another voter. Returns false if it is malformed. */
+  /** Handles a message from another voter. Returns false if it is malformed. */
   receive(bytes: Uint8Array, channel: Channel): boolean {
     const decoded = decodePeerMessage(bytes);
     if (decoded === undefined) return false;
@@ -121,21 +147,21 @@ export class VoterDriver {
     return true;
   }
 
-  /** A channel that another node had opened has closed. */
+  /** Handles the close of an incoming channel. If the leader was using it, an election starts sooner. */
   closed(channel: Channel): void {
     const { leader } = this.machine;
     if (this.#isStopped || leader === undefined || !this.#peers.asksOn(leader, channel)) return;
     this.machine.doubtLeader(this.#deps.clock.now());
   }
 
-  /** Returns false if this voter does not lead. */
+  /** Proposes a batch of commands. Returns false if this voter is not serving as leader. */
   propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): boolean {
     this.#service?.propose(caller, batch, bytes);
     this.#flushLater();
     return this.#service !== undefined;
   }
 
-  /** Returns false if this voter does not lead. */
+  /** Starts a linearizable read. Returns false if this voter is not serving as leader. */
   read(caller: Caller, queries: readonly Query[]): boolean {
     this.#readId += 1;
     this.#service?.read(this.#readId, caller, queries);
@@ -143,14 +169,17 @@ export class VoterDriver {
     return this.#service !== undefined;
   }
 
-  /** Gives the leadership to another voter, so that a planned stop costs no election timeout. It waits no longer than that timeout. */
+  /**
+   * Transfers leadership to another voter, so that a planned stop does not cost an election timeout. Waits at most that
+   * long.
+   */
   async handOver(): Promise<void> {
     const { clock } = this.#deps;
     const { machine } = this;
     const deadline = clock.now() + electionMs;
     if (!this.#isStopped && machine.transfer(clock.now())) {
       this.#flush();
-      // The successor may need the vote of this voter.
+      // Stay up until there is a new leader, because it may need this voter's vote.
       while ((machine.leader ?? machine.self) === machine.self && clock.now() < deadline) {
         await sleep(clock, 5);
       }
@@ -172,7 +201,7 @@ export class VoterDriver {
     return (leader ?? self) === self ? 'candidate' : 'follower';
   }
 
-  /** Replaces the log by a snapshot, so that the disk has no value that was overwritten or deleted. */
+  /** Replaces the log with a snapshot, so that no overwritten or deleted value remains on the disk. */
   async eraseHistory(): Promise<void> {
     if (this.#isStopped) throw new ClusterError('unavailable', 'this voter of the registry has stopped');
     const { commit, log } = this.machine;
@@ -220,12 +249,12 @@ export class VoterDriver {
     );
   }
 
-  /** A voter whose step has failed half-way must say nothing more. */
+  /** Runs a step and flushes. If it throws, the voter stops, because its state may be inconsistent. */
   #guard(step: (() => void) | undefined): void {
     if (this.#isStopped) return;
     try {
       step?.();
-      // Only a leader collects work until the end of the turn.
+      // Only a leader batches its work until the end of the turn.
       if (this.machine.role === 'leader') this.#flushLater();
       else this.#flush();
     } catch (error) {
@@ -248,7 +277,8 @@ export class VoterDriver {
     machine.flush(clock.now());
     if (!machine.isReady || machine.isTransferring) this.#endService();
     else if (this.#service === undefined && machine.commit === machine.log.last) {
-      // After a failed handover, the end of a session may still have been in the log. It must not be renewed.
+      // Wait for the whole log to commit. After a failed transfer it may still hold the close of a session, which must
+      // not be renewed.
       this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
@@ -258,11 +288,14 @@ export class VoterDriver {
       this.#voters = machine.log.voters;
       this.#listener.changed();
     }
-    // A larger state gets fewer snapshots, so their cost for each write stays the same.
+    // A larger state is snapshotted less often, so the amortized cost per write stays constant.
     if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) void this.#compact();
   }
 
-  /** Only an election has a timer of its own: on the grid, the voters would begin theirs at the same moment. */
+  /**
+   * Schedules the next tick on the shared heartbeat grid. An election timeout gets its own timer, because on the grid
+   * all voters would start their elections at the same moment.
+   */
   #setTimer(): void {
     const { clock } = this.#deps;
     const { role, wakeAt } = this.machine;
@@ -280,7 +313,8 @@ export class VoterDriver {
     machine.tick(now, true);
     this.#service?.tick();
     this.#handOverIfHanging(now);
-    // Clients dial the leader. This voter may have had to win, because it alone had the whole log.
+    // Clients must be able to dial the leader. An undialable voter may have won only because it alone had the whole
+    // log.
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#marked;
@@ -288,11 +322,14 @@ export class VoterDriver {
     this.#setTimer();
   }
 
-  /** The others commit without the disk of the leader, but then one more slow disk stops the registry. */
+  /**
+   * Transfers leadership if this leader's disk hangs. The other voters can commit without it, but then one more slow
+   * disk would stall the registry.
+   */
   #handOverIfHanging(now: MonotonicMs): void {
     const { stored, commit, role, isTransferring } = this.machine;
     const isWaiting = stored < commit && stored === this.#behind.stored && role === 'leader' && !isTransferring;
-    // A blocked process could not hear the answer of its disk, so that time counts as one tick.
+    // A blocked process cannot see its writes complete, so a long pause counts as only one tick.
     const waitedMs = isWaiting ? this.#behind.waitedMs + Math.min(now - this.#behind.at, heartbeatMs) : 0;
     this.#behind = { stored, waitedMs, at: now };
     if (waitedMs >= hangingMs && this.machine.transfer(now)) {
@@ -307,7 +344,7 @@ export class VoterDriver {
     this.#marked = { commit, voters, at: clock.now() };
     const appending = this.#disk.append([commitRecord(commit)]);
     this.#whenStored(appending);
-    // An old mark is still true, and the next one follows soon.
+    // A failure is harmless: the previous mark is still valid, and the next one follows soon.
     await appending
       .then(() => this.#disk.mark(voters))
       .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
@@ -319,12 +356,12 @@ export class VoterDriver {
     const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
     const entries = Array.from({ length: log.last - index }, (_, place) => log.entryAt(index + 1 + place));
     const storing = this.#checkpoint({ snapshot, entries }, erases);
-    // A quarter stays for voters that are a little behind.
+    // Retain a quarter of the entries for followers that are slightly behind.
     this.machine.compact(snapshot, erases ? 0 : Math.floor((index - log.start) / 4));
     return storing;
   }
 
-  /** A failure stops this voter, so the caller need not look at the result. */
+  /** Writes a checkpoint. A failure stops this voter, so the caller may ignore the result. */
   #checkpoint(
     { snapshot, entries }: Pick<VoterData, 'snapshot' | 'entries'>,
     erases: boolean,

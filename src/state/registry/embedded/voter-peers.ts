@@ -9,19 +9,25 @@ import { messageKinds } from '../machine/requests.js';
 import type { Channel } from './channel.js';
 import type { VoterDeps } from './voter-deps.js';
 
-/** A message of Raft, with the registry that it belongs to. */
+/** A Raft message, with the id of the registry (`group`) that it belongs to. */
 export interface PeerMessage {
   readonly group: string;
   readonly envelope: RaftEnvelope;
 }
 
 const redialMs = 100;
-/** Eight heartbeats. */
+/** A voter that has not responded for this long (eight heartbeats) counts as unreachable. */
 const silentMs = 2000;
-/** A new channel has one heartbeat to bring an answer, so an ordinary election sends nothing twice. */
+/**
+ * How long a newly dialed channel may stay silent before requests are duplicated on the incoming one. It is one
+ * heartbeat, so that a normal election sends nothing twice.
+ */
 const connectMs = 250;
 
-/** How a voter answers requests. `undialed`: only on the channel that it has dialed itself. */
+/**
+ * How a voter responds to requests: on the channel dialed to it (`dialed`), only on the channel that it dialed itself
+ * (`undialed`), or not at all (`silent`).
+ */
 export type Reach = 'dialed' | 'undialed' | 'silent';
 
 /** Returns `undefined` for a malformed message. */
@@ -33,26 +39,29 @@ export function decodePeerMessage(bytes: Uint8Array): PeerMessage | undefined {
 }
 
 /**
- * The channels of a voter to the other voters. A request goes to an address, and its answer takes the same channel back.
+ * The channels from one voter to the others. A request is sent on a channel dialed to the peer's address, and the
+ * response returns on the same channel.
  *
- * A voter that has moved can dial the others before DNS lets them dial it. So until a dialed channel has brought a message, each request also
- * takes the channel that the other voter has dialed. Raft allows for repeated messages, and all releases take a request on any channel.
+ * A voter that has moved can dial the others before DNS lets them dial it. So until an outgoing channel has delivered a
+ * message, each request is also sent on the peer's incoming channel. Raft tolerates duplicates, and all releases accept
+ * a request on any channel.
  */
 export class VoterPeers {
   readonly #deps: VoterDeps;
   readonly #receive: (bytes: Uint8Array, channel: Channel) => void;
+  /** Outgoing channels, by address. */
   readonly #dialed = new Map<string, Channel>();
-  /** The dialed channels that have brought a message. */
+  /** The outgoing channels that have delivered a message. */
   readonly #working = new WeakSet<Channel>();
   readonly #closedAt = new Map<string, number>();
-  /** By the id of the voter. */
+  /** The channel on which each voter's last request arrived, by voter id. Responses are sent on it. */
   readonly #askedOn = new Map<string, Channel>();
-  /** The time of the oldest request to each voter, by its id, after which no answer has come from it. */
+  /** When the oldest request since each voter's last response was sent, by voter id. */
   readonly #unansweredAt = new Map<string, number>();
-  /** The same for answers on a channel that this voter has dialed. */
+  /** When the oldest request since each voter's last response on an outgoing channel was sent, by voter id. */
   readonly #undialedAt = new Map<string, number>();
   readonly #writer = new ByteWriter();
-  /** When the last request has come on a channel that its sender had dialed. */
+  /** When a request last arrived on an incoming channel. */
   #dialedAt = -Infinity;
   #isUndialed = false;
 
@@ -61,7 +70,7 @@ export class VoterPeers {
     this.#receive = receive;
   }
 
-  /** The last leader could not dial this voter. Then the clients cannot either. */
+  /** Whether the last leader could not dial this voter, in which case clients cannot either. */
   get isUndialed(): boolean {
     return this.#isUndialed;
   }
@@ -81,18 +90,21 @@ export class VoterPeers {
     if (!isOwn || message.kind === 'append') this.#isUndialed = now - this.#dialedAt >= silentMs;
   }
 
-  /** A request must be some seconds old to count. Only leaders and candidates send requests. */
+  /**
+   * Classifies a voter by the requests that have waited `silentMs` for a response. Only leaders and candidates send
+   * requests.
+   */
   reachOf(id: string): Reach {
     if (this.#ageMs(this.#unansweredAt, id) >= silentMs) return 'silent';
     return this.#ageMs(this.#undialedAt, id) >= silentMs ? 'undialed' : 'dialed';
   }
 
-  /** Says whether this voter sends its requests on this channel. */
+  /** Whether the last request of voter `id` arrived on `channel`. */
   asksOn(id: string, channel: Channel): boolean {
     return this.#askedOn.get(id) === channel;
   }
 
-  /** Without a channel the message is dropped: Raft repeats it. */
+  /** Sends a message, or drops it if there is no channel. Raft retries. */
   send(address: string | undefined, { group, envelope }: PeerMessage): void {
     const { to } = envelope;
     const askedOn = this.#askedOn.get(to);

@@ -6,13 +6,14 @@ import { voterIdBytesMax } from '../machine/raft/raft-message.js';
 import { readList, writeList } from '../machine/key-format.js';
 import type { LogRecord } from '../../../io/storage/log.js';
 
-/** Everything that a voter stores. */
+/** The persistent state of a voter. */
 export interface VoterData {
   readonly id: string;
+  /** Id of the registry, which is the id of the voter that bootstrapped it. It is empty until this voter joins one. */
   group: string;
   vote: StoredVote;
   readonly snapshot: RaftSnapshot | undefined;
-  /** The entries behind the snapshot. */
+  /** The entries after the snapshot. */
   readonly entries: RaftEntry[];
   /** An index that is known to be committed. */
   commit: number;
@@ -21,12 +22,12 @@ export interface VoterData {
 const formatVersion = 1;
 const partBytes = 0x10_0000;
 
-/** Term and vote are one record, so a crash never separates them. */
+/** Encodes the term and the vote as one record, so that a crash never separates them. */
 export function voteRecord(data: Pick<VoterData, 'group' | 'vote'>): LogRecord {
   return record('vote', 64, (writer) => writeVote(writer, data));
 }
 
-/** It replaces the entry of this index and all behind it. */
+/** Encodes a log entry. On replay it replaces the entry at `index` and all later ones. */
 export function entryRecord(index: number, entry: RaftEntry): LogRecord {
   return record('entry', entry.data.length + 32, (writer) => {
     writer.varint(index);
@@ -34,12 +35,12 @@ export function entryRecord(index: number, entry: RaftEntry): LogRecord {
   });
 }
 
-/** It lets a voter answer stale reads after a restart without a majority. */
+/** Encodes the commit index, which lets a restarted voter serve stale reads without a majority. */
 export function commitRecord(index: number): LogRecord {
   return record('commit', 8, (writer) => writer.varint(index));
 }
 
-/** A checkpoint replaces all earlier records, as soon as its last record is there. */
+/** Encodes the whole state as a checkpoint. It supersedes all earlier records once its last record is stored. */
 export function checkpointRecords(data: VoterData): readonly LogRecord[] {
   const writer = new ByteWriter((data.snapshot?.data.length ?? 0) + 1024);
   writer.text(data.id);
@@ -60,20 +61,20 @@ export function checkpointRecords(data: VoterData): readonly LogRecord[] {
   return records;
 }
 
-/** Builds the data of a voter from its records. */
+/** Rebuilds the state of a voter from its records. */
 export class VoterReplay {
-  /** `undefined` before the first whole checkpoint. */
+  /** The state so far, or `undefined` before the first complete checkpoint. */
   data: VoterData | undefined;
   #checkpoint: ByteWriter | undefined;
   #hasGap = false;
 
-  /** Records are missing. Later ones build on them, so only a checkpoint can follow. */
+  /** Notes that records are missing. Later records depend on them, so they are ignored until the next checkpoint. */
   gap(): void {
     this.#hasGap = true;
     this.#checkpoint = undefined;
   }
 
-  /** Throws `damaged` or `incompatible`. */
+  /** Applies the next record. Throws `damaged` or `incompatible`. */
   take({ topic, value }: LogRecord): void {
     if (topic === 'begin') {
       if (value[0] !== formatVersion) {

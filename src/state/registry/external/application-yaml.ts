@@ -9,7 +9,7 @@ import { withoutOtherStores } from '../store-options.js';
 
 type Fields = Record<string, unknown>;
 
-/** Our name for each name of Spring, without case, `-` and `_`. */
+/** Maps Spring property names to option names. The keys are lowercase, without `-` and `_`. */
 const springNames: ReadonlyMap<string, string> = new Map(
   Object.entries({
     connectstring: 'servers',
@@ -24,15 +24,18 @@ const springNames: ReadonlyMap<string, string> = new Map(
     connectiontimeout: 'timeoutMs',
   }),
 );
-/** Settings that only tune a Java client. */
+/** Settings that only tune a Java client, and are ignored. */
 const javaNames = new Set(['driverclassname', 'retrypolicy', 'blockuntilconnected']);
-/** Spring has these in the block of a store. */
+/** Durations that Spring sets in the block of a store, but that are top-level options here. */
 const sharedTimes = ['sessionMs', 'heartbeatMs', 'timeoutMs'];
 const secretNames = new Set(['password', 'url', 'key', 'passphrase']);
 const placeholder = /\$\{([\w.-]+)(?::([^}]*))?\}/g;
 const knownNames = [...Object.keys(registryFields.shape), 'pollMs'];
 
-/** Reads the block `registry` of an application's YAML file. `readFile` returns the text of a file that it names. Errors never show a secret. */
+/**
+ * Reads the `registry` block of a Spring-style application YAML file. `readFile` returns the contents of a file that
+ * the block references. Error messages never include secrets.
+ */
 export function readApplicationYaml(
   text: string,
   variables: Variables,
@@ -40,7 +43,7 @@ export function readApplicationYaml(
 ): RegistryOptions {
   const given = toFields(findBlock(text, readFile));
   const type = given['type'] === undefined ? {} : { type: toName(String(toValue('type', given['type'], variables))) };
-  // The blocks of other stores may name variables that are not set here.
+  // Drop the blocks of other stores first, because they may use variables that are not set here.
   const options = toValues(withoutOtherStores({ ...given, ...type }), variables);
   for (const store of Object.values(options).filter(isRecord)) {
     for (const name of sharedTimes.filter((time) => time in store)) {
@@ -48,7 +51,7 @@ export function readApplicationYaml(
       Reflect.deleteProperty(store, name);
     }
   }
-  // The placeholders are resolved by now, in the way of Spring.
+  // Placeholders were already resolved above, with Spring's syntax.
   return read(registryFields, options, {
     from: 'file',
     path: ['registry'],
@@ -60,12 +63,12 @@ export function readApplicationYaml(
 }
 
 function findBlock(typed: string, readFile: (path: string) => string): unknown {
-  // Maven replaces @name@ when it builds the application. Before that, it is not valid YAML.
+  // Quote Maven's @name@ placeholders, which are not valid YAML until the build replaces them.
   const text = typed.replaceAll(/(?<=: )@[\w.-]+@(?=\s|$)/g, '"$&"');
   const blocks = [...parseYaml(text, { schema: 'failsafe', merge: true })].map((document) => {
     const fault = document.findFault({ allowsTags: true });
     if (fault !== undefined) throw refusal(`line ${fault.line} is not valid YAML: ${fault.message}`);
-    // A function, because files that the rest of the application names need not exist here.
+    // Read files lazily, because those referenced outside this block need not exist here.
     return readField(document.values((name) => () => readFile(name)).value, 'registry');
   });
   const [block, ...others] = blocks.filter(isRecord);

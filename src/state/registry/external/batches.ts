@@ -19,7 +19,7 @@ export class Batches<Item, Result> {
   readonly #waiting: Waiting<Item, Result>[] = [];
   #isRunning = false;
 
-  /** `run` returns one result for each item. An item above `sizeMax` runs alone. */
+  /** `run` must return one result for each item. An item larger than `sizeMax` gets a batch of its own. */
   constructor(context: RegistryContext, sizeMax: number, run: (items: readonly Item[]) => Promise<readonly Result[]>) {
     this.#context = context;
     this.#sizeMax = sizeMax;

@@ -4,7 +4,7 @@ import type { Revision } from '../machine/commit-plan.js';
 import { isWithin } from '../machine/key-tree.js';
 import type { ChangeFollower } from '../api/registry-backend.js';
 
-/** A part of a store's history. */
+/** One page of a store's change history. */
 export interface HistoryPage {
   /** The store has all changes after this revision. */
   readonly start: number;
@@ -20,11 +20,12 @@ interface Cursor {
   revision: number;
 }
 
-/** Serves all watches of a node from one reader of the history. */
+/** Serves all watches of a node from a single reader of the store's change history. */
 export class Followers {
   readonly #read: (afterRevision: number) => Promise<HistoryPage>;
   readonly #cursors = new Set<Cursor>();
   #isReading = false;
+  /** Whether another read is needed, because `poll` was called or the last page was not the end. */
   #isWanted = false;
 
   constructor(read: (afterRevision: number) => Promise<HistoryPage>) {
@@ -38,7 +39,7 @@ export class Followers {
     return () => void this.#cursors.delete(cursor);
   }
 
-  /** Reports new changes. Never rejects: the followers get the error. */
+  /** Reads new changes and delivers them. Never rejects: errors go to the watchers. */
   async poll(): Promise<void> {
     this.#isWanted = true;
     if (this.#isReading) return;

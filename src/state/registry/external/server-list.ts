@@ -4,7 +4,7 @@ import { ClusterError } from '../../../base/errors.js';
 import type { ClientTls } from '../../../io/tls/tls-options.js';
 import type { ServerListOptions } from '../store-options.js';
 
-/** The servers of a store. One is used until it fails, then the next one. */
+/** The servers of an external store. The current one is used until it fails, and then the next one. */
 export class ServerList {
   /** The path of the namespace, such as `/apps/scalebus`. */
   readonly root: string;
@@ -36,7 +36,7 @@ export class ServerList {
     return must(this.#addresses[this.#index], 'a server');
   }
 
-  /** Moves on, unless another call has done that already. Returns the address as text. */
+  /** Switches to the next server, unless another call has already done so. Returns the failed address as a string. */
   failed(address: Address): string {
     if (address === this.current) this.#index = (this.#index + 1) % this.count;
     return addressToText(address);

@@ -16,13 +16,16 @@ import type {
 import type { ServerListOptions } from '../../store-options.js';
 import { EtcdGateway } from './etcd-gateway.js';
 
-/** Leases whose time is remembered. Another node may have opened a lease, so `usualSessionMs` counts for the others. */
+/**
+ * Number of leases whose TTL is cached. `usualSessionMs` is assumed for the rest, such as leases that another node
+ * opened.
+ */
 const leasesMax = 1000;
 const usualSessionMs = 10_000;
 
 /**
- * The registry as plain keys of etcd: revisions are etcd's, and sessions are leases. In the JSON of etcd, numbers are texts, bytes are
- * base64, and fields that are false, zero or empty are missing.
+ * Stores the registry as plain etcd keys. Revisions are etcd revisions, and sessions are leases. In etcd's JSON,
+ * numbers are strings, bytes are base64, and fields that are false, zero or empty are omitted.
  */
 export class EtcdBackend implements RegistryBackend {
   readonly #gateway: EtcdGateway;
@@ -55,7 +58,7 @@ export class EtcdBackend implements RegistryBackend {
         ? { request_put: { key: this.#key(write.path), value: toBase64(write.value), lease: write.session } }
         : { request_delete_range: { key: this.#key(write.path) } },
     );
-    // Without any operation, etcd would check the conditions on a state that may be old.
+    // If the transaction had no operation, etcd would evaluate the conditions against a possibly stale state.
     const failure = [{ request_range: { key: this.#key('/'), count_only: true } }];
     const answer = await this.#gateway.call('kv/txn', { compare, success, failure }).catch(allowEndedLease);
     return readField(answer, 'succeeded') === true
@@ -65,7 +68,7 @@ export class EtcdBackend implements RegistryBackend {
 
   follow(path: string, afterRevision: number, follower: ChangeFollower): Unlisten {
     const ended = new AbortController();
-    // Compaction removes a deletion at its own revision without a report. So the watch starts one revision early.
+    // Compaction silently drops a deletion at the compacted revision itself, so start the watch one revision early.
     const start = { start_revision: Math.max(1, afterRevision), progress_notify: true };
     const body = { create_request: { ...this.#range(path), ...start } };
     const onResult = (result: unknown): void => {
@@ -83,7 +86,7 @@ export class EtcdBackend implements RegistryBackend {
   }
 
   async openSession(sessionMs: number): Promise<{ id: string; sessionMs: number }> {
-    // Some versions grant leases without a login. This read finds missing rights at the start.
+    // Some etcd versions grant leases without a login. This read detects missing permissions at startup.
     await this.get('/', false);
     const lease = await this.#gateway.call('lease/grant', { TTL: Math.ceil(sessionMs / 1000) });
     const granted = { id: String(readField(lease, 'ID')), sessionMs: Number(readField(lease, 'TTL')) * 1000 };
@@ -93,9 +96,9 @@ export class EtcdBackend implements RegistryBackend {
 
   async renewSession(id: string): Promise<boolean> {
     const sessionMs = this.#sessionMs.get(id) ?? usualSessionMs;
-    // So the table forgets only leases that nobody renews.
+    // Refresh the cache entry, so that only leases that nobody renews are evicted.
     this.#sessionMs.set(id, sessionMs);
-    // If the server hangs, time is left for another one.
+    // Use a short timeout, which leaves time to try another server if this one hangs.
     const answer = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(sessionMs / 4));
     return Number(readField(readField(answer, 'result'), 'TTL')) > 0;
   }
@@ -108,10 +111,10 @@ export class EtcdBackend implements RegistryBackend {
     this.#gateway.close();
   }
 
-  /** One message of a watch never has only a part of a revision. */
+  /** Groups the events of a watch message by revision. etcd never splits a revision across messages. */
   #changesOf(result: unknown, root: string): Map<number, RegistryChange[]> {
     const byRevision = new Map<number, RegistryChange[]>();
-    // A report of progress. Without it, a watch of a quiet path would connect again at a revision that is long compacted.
+    // A progress notification. Without it, the watch of a quiet path would reconnect at a long-compacted revision.
     if (['created', 'canceled', 'events'].every((name) => readField(result, name) === undefined)) {
       return byRevision.set(revisionOf(result), []);
     }
@@ -131,7 +134,10 @@ export class EtcdBackend implements RegistryBackend {
     return toBase64(`${this.#gateway.root}${path}`);
   }
 
-  /** 0 is the character after the slash. The range of `/a` also contains neighbours such as `/a-b`. */
+  /**
+   * Returns the key range of a subtree. It ends at `0`, the character after the slash, so the range of `/a` also
+   * contains siblings such as `/a-b`.
+   */
   #range(path: string): object {
     return { key: this.#key(path), range_end: this.#key(path === '/' ? '0' : `${path}0`) };
   }

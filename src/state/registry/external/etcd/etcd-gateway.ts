@@ -10,7 +10,7 @@ import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-cl
 import { WatchedTls } from '../../../../io/tls/certificates.js';
 import { onAbort } from '../../../../base/abort-listener.js';
 
-/** Answers in plain text of a server that runs no call, with what to do. */
+/** Plain-text responses of a misconfigured server, which has not run the call, each with advice for the operator. */
 const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [
   [
     /^404 page not found/,
@@ -26,14 +26,14 @@ const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [
 const quotaText =
   'etcd has reached its quota; run etcdctl compact, defrag and alarm disarm, and start it with --auto-compaction-retention=1h';
 
-/** Calls the JSON gateway of etcd 3.4 or later. It repeats a call only if the server surely did not run it. */
+/** Client for the JSON gateway of etcd 3.4 or later. It retries a call only if the server certainly did not run it. */
 export class EtcdGateway {
   readonly root: string;
   readonly #context: RegistryContext;
   readonly #options: ServerListOptions;
   readonly #servers: ServerList;
   readonly #tls: WatchedTls | undefined;
-  /** The limit is near the longest text of JavaScript. */
+  /** The response limit is close to the maximum string length of JavaScript. */
   readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
   readonly #watches = new Set<AbortController>();
   readonly #faults: FaultLog;
@@ -49,7 +49,10 @@ export class EtcdGateway {
     this.#tls = this.#servers.tls && new WatchedTls(this.#servers.tls, context);
   }
 
-  /** A server that hangs is left after `timeoutMs`. */
+  /**
+   * Makes one call. If the server does not respond within `timeoutMs`, the call fails and the next one uses another
+   * server.
+   */
   async call(path: string, body: object, timeoutMs: number = this.#context.timeoutMs): Promise<unknown> {
     for (let attempt = 0; ; attempt += 1) {
       try {
@@ -61,7 +64,7 @@ export class EtcdGateway {
     }
   }
 
-  /** Reports each message of a watch. It ends only by rejecting. */
+  /** Calls `onResult` for each message of a watch. It ends only by rejecting. */
   async watch(body: object, signal: AbortSignal, onResult: (result: unknown) => void): Promise<never> {
     await this.#logIn();
     const request = await this.#toRequest(this.#servers.current, 'watch', body);
@@ -118,7 +121,7 @@ export class EtcdGateway {
     } catch (error) {
       if (error instanceof ClusterError) throw error;
       ended.abort();
-      // A watch cannot see that its server hangs.
+      // A watch cannot detect that its server hangs, so end all watches too.
       this.#endWatches();
       const wasRefused = /^(?:connect|getaddrinfo) |: no leader$/.test(errorText(error));
       throw (wasRefused ? unavailable : resultUnknown)(`etcd at ${this.#servers.failed(server)}`, error);
@@ -127,7 +130,7 @@ export class EtcdGateway {
 
   async #toRequest(server: Address, path: string, body: object): Promise<HttpRequest> {
     const tls = await this.#tls?.current();
-    // With this header, a server without a leader refuses calls and ends watches.
+    // With this header, a server without a leader rejects calls and ends watches.
     const headers = {
       'grpc-metadata-hasleader': 'true',
       ...(this.#token === undefined ? {} : { authorization: this.#token }),
@@ -151,7 +154,10 @@ export class EtcdGateway {
     return answer;
   }
 
-  /** An error that is no `ClusterError` means that this server is unwell. */
+  /**
+   * Converts an error message from etcd. A plain `Error`, rather than a `ClusterError`, means that this server is
+   * unhealthy.
+   */
   #refusal(message: string): Error {
     if (message.includes('lease not found')) return new ClusterError('not-found', message);
     if (/too many operations|too large|larger than max/.test(message)) {
@@ -159,11 +165,12 @@ export class EtcdGateway {
     }
     if (message.includes('database space exceeded')) {
       this.#faults.warn(quotaText, 'etcd', { why: message });
-      // It is no certain refusal: etcd applies the write that raises its alarm, and gives this error for it too.
+      // The outcome is unknown: etcd applies the write that triggers its quota alarm, but returns this error for it
+      // too.
       return resultUnknown(message, quotaText);
     }
     if (!/auth|permission denied|user name/.test(message)) return new Error(message);
-    // Tokens expire, so the next attempt logs in again.
+    // Tokens expire, so make the next attempt log in again.
     this.#token = undefined;
     return unavailable('check the username and password for etcd', message);
   }

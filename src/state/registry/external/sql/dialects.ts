@@ -5,7 +5,7 @@ import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../..
 /** A parameter of a statement. */
 export type SqlValue = string | number | Uint8Array | null;
 
-/** The rows of a query as lists of columns, and the number of rows that a statement matched. */
+/** The rows of a query as arrays of column values, and the number of rows that the statement matched. */
 export interface SqlResult {
   readonly rows: readonly (readonly unknown[])[];
   readonly count: number;
@@ -14,23 +14,32 @@ export interface SqlResult {
 /** Runs one statement with `?` for each parameter. */
 export type SqlQuery = (sql: string, values?: readonly SqlValue[]) => Promise<SqlResult>;
 
-/** What differs between the databases. */
+/** The differences between the supported databases. */
 export interface SqlDialect {
   readonly name: string;
-  /** A column type that compares byte by byte. */
+  /** A string column type that compares byte by byte. */
   readonly textType: string;
   readonly bytesType: string;
   readonly tableOptions: string;
-  /** The database's clock, in milliseconds since 1970. */
+  /** SQL expression for the database's clock, in milliseconds since 1970. */
   readonly now: string;
-  /** The caller closes the connection by destroying the socket, which also cancels a running statement. */
+  /**
+   * Logs in over `socket`. The caller closes the connection by destroying the socket, which also cancels a running
+   * statement.
+   */
   connect(login: DatabaseLogin, socket: Socket): Promise<SqlQuery>;
 }
 
-/** The server ends the transaction of a client that is silent for this time. Otherwise a paused node would block all writers. */
+/**
+ * The server aborts the transaction of a client that is idle for this long. Otherwise a paused node would block all
+ * writers.
+ */
 const idleSeconds = 2;
 
-/** They go with each statement, because a pooler in front of PostgreSQL shares its sessions with other programs. */
+/**
+ * Settings that are sent with each statement, because a pooler in front of PostgreSQL shares its sessions with other
+ * programs.
+ */
 const transactionSettings = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED;SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s';`;
 
 /** Loads `mysql2`. Throws `invalid-options` if it is not installed. */
@@ -43,14 +52,14 @@ export async function loadMysql(): Promise<SqlDialect> {
     tableOptions: 'ENGINE=InnoDB',
     now: "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
     async connect(login, socket) {
-      // With `trace`, the driver records a stack before each statement, which takes a tenth of the time of a commit.
+      // With `trace`, the driver captures a stack trace for each statement, which costs a tenth of a commit's time.
       const client = await connect(login, socket, () => socket.destroy(), { rowsAsArray: true, trace: false });
       await client.query(
         `SET SESSION wait_timeout = ${idleSeconds}, net_read_timeout = ${idleSeconds}, autocommit = 1`,
       );
       await client.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED');
       return async (sql, values = []) => {
-        // Bytes are sent as hexadecimal digits, which no SQL mode or character set can misread.
+        // The driver sends buffers as hex literals, which no SQL mode or character set can misread.
         const safe = values.map((value) => (value === null || typeof value === 'number' ? value : Buffer.from(value)));
         const [result]: unknown[] = await client.query(sql, safe);
         return { rows: Array.isArray(result) ? result : [], count: Number(readField(result, 'affectedRows') ?? 0) };
@@ -75,7 +84,8 @@ export async function loadPostgresql(): Promise<SqlDialect> {
         return typeof value === 'string' ? client.escapeLiteral(value) : String(value);
       };
       return async (sql, values = []) => {
-        // With parameters, a statement is several messages, and the idle timeout does not run between them.
+        // Inline the values. A parameterized statement takes several messages, and the idle timeout does not run
+        // between them.
         const remaining = values.values();
         const text = sql.replaceAll('?', () => toLiteral(remaining.next().value));
         const { rows, rowCount } = await client.query<unknown[]>({ text, rowMode: 'array' }, transactionSettings);
