@@ -6,25 +6,31 @@ import { messageKinds } from './requests.js';
 
 const roles = ['client', 'standby', 'candidate', 'follower', 'leader'] as const;
 
-/** What a node says about its part in the registry. */
+/** A node's role and progress in the embedded registry. */
 export interface VoterStatus {
-  /** `client`: it has no log. `standby`: it has one, but does not vote. `candidate`: it knows no leader that is ready. */
+  /**
+   * `client`: the node has no log. `standby`: it has a log, but does not vote. `candidate`: it knows of no leader that
+   * is ready.
+   */
   readonly role: (typeof roles)[number];
   readonly node: string;
   /** The id of the voter. */
   readonly voter: string;
-  /** The id of the registry that the voter belongs to. Empty before it has heard of one. */
+  /** The id of the registry that the voter belongs to. Empty until it joins one. */
   readonly group: string;
   readonly term: number;
-  /** The last entry of the log that is applied. */
+  /** Index of the last applied log entry. */
   readonly index: number;
-  /** How long a leader had not heard a majority when it stepped down. */
+  /** How long a leader had been out of contact with a majority when it stepped down. */
   readonly isolatedMs: number;
   /** The addresses of the voters. */
   readonly voters: readonly string[];
 }
 
-/** The result of a request. `value` is the revision of a commit, or 1 for success; 0 means refused. */
+/**
+ * The result of a request. `value` is the revision of a commit, 1 for any other success, or 0 if the request was
+ * refused.
+ */
 export interface Result {
   readonly type: 'result';
   readonly id: number;
@@ -32,7 +38,7 @@ export interface Result {
   readonly listing: RegistryListing | undefined;
 }
 
-/** What a voter sends to a client. */
+/** A message from a voter to a client. */
 export type Answer =
   | Result
   | {
@@ -46,7 +52,7 @@ export type Answer =
 
 const answerTypes = ['result', 'changes', 'error', 'status'] as const;
 
-/** Adds an answer to a message. */
+/** Appends a response to a message, which can hold several. */
 export function writeAnswer(writer: ByteWriter, answer: Answer): void {
   if (writer.length === 0) writer.u8(messageKinds.answers);
   writer.u8(answerTypes.indexOf(answer.type));

@@ -2,7 +2,7 @@ import type { Unlisten } from '../../../base/listeners.js';
 import type { RegistryChange } from '../api/registry-backend.js';
 import { findParent, isWithin } from './key-tree.js';
 
-/** Gets the changes of one revision. */
+/** Receives the changes of one revision. */
 export type ChangeListener = (revision: number, changes: readonly RegistryChange[]) => void;
 
 interface Revision {
@@ -14,13 +14,14 @@ interface Revision {
 const halfRevisionsMax = 5000;
 const halfCharactersMax = 0x0100_0000;
 
-/** The latest changes, and who follows which path. */
+/** Retains the recent changes, and delivers changes to the listeners of each path. */
 export class ChangeFeed {
   readonly #listeners = new Map<string, Set<ChangeListener>>();
   #older: readonly Revision[] = [];
   #newer: Revision[] = [];
+  /** Total length of the paths and values in `#newer`. */
   #characters = 0;
-  /** All changes after this revision are known. */
+  /** All changes after this revision are retained. */
   #start: number;
 
   constructor(revision: number) {
@@ -41,7 +42,10 @@ export class ChangeFeed {
     if (this.#listeners.size > 0) this.#notify(revision, changes);
   }
 
-  /** Reports the changes after a revision inside this call, and later ones as they come. Returns `undefined` if some are no longer known. */
+  /**
+   * Replays the changes after `afterRevision` synchronously, and then delivers new ones. Returns `undefined` if some
+   * are no longer retained.
+   */
   follow(root: string, afterRevision: number, listener: ChangeListener): Unlisten | undefined {
     if (afterRevision < this.#start) return undefined;
     for (const half of [this.#older, this.#newer]) {

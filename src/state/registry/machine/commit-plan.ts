@@ -6,23 +6,23 @@ export interface Revision {
   readonly changes: readonly RegistryChange[];
 }
 
-/** What a store has before some commits. It must know all keys and sessions that they name. */
+/** The state of a store before a batch of commits. It must cover all keys and sessions that they refer to. */
 export interface StoreView {
   readonly revision: number;
   get(path: string): RegistryEntry | undefined;
   hasSession(id: string): boolean;
 }
 
-/** What a store must write in one transaction. */
+/** The results of a batch of commits, and the changes that the store must write in one transaction. */
 export interface CommitPlan {
   readonly revision: number;
   readonly results: readonly CommitResult[];
   readonly history: readonly Revision[];
-  /** The last state of each changed key; `undefined` if it is deleted. */
+  /** The final state of each changed key, or `undefined` if it is deleted. */
   readonly keys: ReadonlyMap<string, RegistryEntry | undefined>;
 }
 
-/** Decides several commits in order, without changing the store. Each accepted commit gets its own revision. */
+/** Evaluates commits in order, without changing the store. Each accepted commit gets its own revision. */
 export function planCommits(view: StoreView, commits: readonly RegistryCommit[]): CommitPlan {
   const keys = new Map<string, RegistryEntry | undefined>();
   const get = (path: string): RegistryEntry | undefined => (keys.has(path) ? keys.get(path) : view.get(path));
@@ -50,7 +50,7 @@ export function planCommits(view: StoreView, commits: readonly RegistryCommit[])
   return { revision: view.revision + history.length, results, history, keys };
 }
 
-/** The sessions that some commits need, each once. */
+/** Returns the distinct ids of the sessions that the commits refer to. */
 export function sessionsOf(commits: readonly RegistryCommit[]): string[] {
   const ids = commits.flatMap(({ writes }) =>
     writes.flatMap((write) => (write.type === 'put' ? (write.session ?? []) : [])),
@@ -58,7 +58,7 @@ export function sessionsOf(commits: readonly RegistryCommit[]): string[] {
   return [...new Set(ids)];
 }
 
-/** Makes a commit that deletes keys. */
+/** Builds a commit that deletes the given keys. */
 export function deletionOf(paths: readonly string[]): RegistryCommit {
   return { writes: paths.map((path) => ({ type: 'delete', path })) };
 }

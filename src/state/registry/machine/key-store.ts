@@ -8,7 +8,10 @@ export interface KeyStoreContent extends RegistryListing {
   readonly sessions: readonly (readonly [id: string, sessionMs: number])[];
 }
 
-/** Keys, revisions and sessions. The same calls in the same order give the same state. It knows no time: its owner ends sessions. */
+/**
+ * The registry's keys, revisions and sessions. It is deterministic: the same calls in the same order give the same
+ * state. It has no clock, so its owner must close expired sessions.
+ */
 export class KeyStore {
   readonly feed: ChangeFeed;
   readonly #tree = new KeyTree();
@@ -31,7 +34,7 @@ export class KeyStore {
     return this.#tree.size;
   }
 
-  /** The size of all entries. */
+  /** Size of all entries, including a fixed overhead for each. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -52,7 +55,7 @@ export class KeyStore {
     return { revision: this.#revision, entries: this.#tree.list(path) };
   }
 
-  /** Returns the revision of the commit, or 0 if it is refused. */
+  /** Applies a commit and returns its revision, or 0 if a condition fails or a session does not exist. */
   commit(commit: RegistryCommit): number {
     if (!this.#allows(commit)) return 0;
     this.#revision += 1;

@@ -1,16 +1,16 @@
 import type { RegistryEntry } from '../api/registry-backend.js';
 
-/** The path directly above a path; `undefined` for `/`. */
+/** Returns the parent of a path, or `undefined` for `/`. */
 export function findParent(path: string): string | undefined {
   return path.length <= 1 ? undefined : path.slice(0, Math.max(1, path.lastIndexOf('/')));
 }
 
-/** Says whether a path is `root` or lies below it. */
+/** Whether `path` is `root` or lies below it. */
 export function isWithin(path: string, root: string): boolean {
   return root === '/' || (path.startsWith(root) && (path.length === root.length || path[root.length] === '/'));
 }
 
-/** Entries by path. Listing a path costs as much as there are keys below it. */
+/** Entries indexed by path. Listing a path takes time proportional to the number of keys below it. */
 export class KeyTree {
   readonly #entries = new Map<string, RegistryEntry>();
   readonly #children = new Map<string, Set<string>>();

@@ -5,38 +5,47 @@ import { nameBytesMax, readKey, readList, writeKey, writeList } from './key-form
 import { KeyStore } from './key-store.js';
 import type { Command, CommandBatch } from './requests.js';
 
-/** A number as in `Result.value`. `full`: refused for lack of space. `forgotten`: not run now, but it may have run before. */
+/**
+ * The outcome of a command. A number is as in `Result.value`. `full`: refused because the registry is full.
+ * `forgotten`: not run, because it may have run before and its result was evicted.
+ */
 export type Outcome = number | 'full' | 'forgotten';
 
-/** All voters MUST have the same limits: they decide what a command does. */
+/** All voters MUST use the same limits, because they affect the outcome of commands. */
 export const stateLimits = { bytesMax: 0x0800_0000, clientsMax: 10_000 } as const;
 
+/** The cached results of one client, by command id, which deduplicate its retries. */
 interface ClientMemory {
+  /** The client waits for no command with a lower id, so those results are evicted. */
   lowestId: number;
+  /** Log index of the client's latest batch. */
   lastIndex: number;
-  /** Results from before this index may be missing. */
+  /** Results from before this log index may have been evicted. */
   readonly sinceIndex: number;
   readonly results: Map<number, number | 'full'>;
 }
 
-/** The id of the session that a command opens. */
+/** Returns the id of the session that an `open` command creates. */
 export function sessionId(client: string, commandId: number): string {
   return `${client}.${commandId}`;
 }
 
-/** What the voters build from their log: the keys, and the results that clients may ask for again. So each command runs once. */
+/**
+ * The state that the voters build from the Raft log: the keys, and the cached results of commands that clients may
+ * retry. The cache ensures that a command runs at most once.
+ */
 export class ReplicatedState {
   readonly store: KeyStore;
-  /** The client that was silent longest comes first. */
+  /** Result caches by client id, least recently active first. */
   readonly #clients = new Map<string, ClientMemory>();
-  /** The last entry of any client that was dropped. */
+  /** The highest `lastIndex` of any evicted client. */
   #forgottenIndex = 0;
 
   constructor(store: KeyStore = new KeyStore()) {
     this.store = store;
   }
 
-  /** Throws `damaged`. */
+  /** Throws `damaged` if the snapshot is malformed. */
   static fromSnapshot(bytes: Uint8Array): ReplicatedState {
     const reader = new ByteReader(bytes);
     const revision = reader.varint();
@@ -111,7 +120,10 @@ export class ReplicatedState {
     return 1;
   }
 
-  /** Deleting always works. Ephemeral keys have a reserve, so that locks work in a full registry. */
+  /**
+   * Whether a commit is allowed at the current size. Deletes always are. Ephemeral keys have a 25% reserve, so that
+   * locks still work in a full registry.
+   */
   #hasSpace({ writes }: RegistryCommit): boolean {
     const share = this.store.bytes / stateLimits.bytesMax;
     return (

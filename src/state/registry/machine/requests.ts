@@ -2,10 +2,10 @@ import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { RegistryCommit } from '../api/registry-backend.js';
 import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } from './key-format.js';
 
-/** The first byte of a message. A later format takes new numbers. */
+/** The first byte of a message. A future format must use new numbers. */
 export const messageKinds = { raft: 1, commands: 2, queries: 3, answers: 4 } as const;
 
-/** A request that goes through the log. */
+/** A request that goes through the Raft log. */
 export type Command =
   | {
       readonly type: 'commit';
@@ -16,17 +16,17 @@ export type Command =
   | { readonly type: 'open'; readonly id: number; readonly sessionMs: number }
   | { readonly type: 'close'; readonly id: number; readonly session: string };
 
-/** What lets the voters recognize a command that they have run already. */
+/** The fields with which the voters detect a command that has already run. */
 export interface CommandOrigin {
-  /** Random. Empty for commands of the leader itself. */
+  /** Random id of the client. Empty for the leader's own commands. */
   readonly client: string;
-  /** The client waits for no command with a lower id. */
+  /** The client is not waiting for any command with a lower id. */
   readonly lowestId: number;
   /** The log had reached this index before any of the commands was first sent. */
   readonly sinceIndex: number;
 }
 
-/** One message of a client, and one entry of the log. */
+/** The commands of one client message, which become one log entry. */
 export interface CommandBatch extends CommandOrigin {
   readonly commands: readonly Command[];
 }
@@ -45,18 +45,21 @@ const queryTypes = [
   'remove',
 ] as const;
 
-/** Any other request. `enlist` asks a node to prepare for being a voter. `add` and `remove` change the voters. */
+/**
+ * A request that is not written to the log as a command. `enlist` makes a node prepare to become a voter. `add` and
+ * `remove` change the voters.
+ */
 export interface Query {
   readonly type: (typeof queryTypes)[number];
   readonly id: number;
-  /** A path, a session or an address. */
+  /** A path, a session id or an address, depending on `type`. */
   readonly subject: string;
-  /** For `follow`. */
+  /** The revision after which a `follow` starts. Other types ignore it. */
   readonly revision: number;
 }
 
 const commandTypes = ['commit', 'open', 'close'] as const;
-/** A message that has reached this size takes no further command. */
+/** Once a message has reached this size, further commands go into the next one. */
 const batchBytes = 0x4_0000;
 
 /** Encodes commands as one or more messages. */
@@ -88,7 +91,6 @@ export function decodeCommands(bytes: Uint8Array): CommandBatch | undefined {
   return reader.ok ? batch : undefined;
 }
 
-/** Encodes queries as one message. */
 export function encodeQueries(queries: readonly Query[]): Uint8Array {
   const writer = new ByteWriter(64);
   writer.u8(messageKinds.queries);

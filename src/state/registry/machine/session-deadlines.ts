@@ -1,13 +1,19 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { KeyStore } from './key-store.js';
 
-/** A longer time between two checks means that the leader stood still. */
+/** A longer interval between two checks means that the leader's process was stalled. */
 const stillMs = 1000;
 
-/** When sessions end. Only the leader knows this, and each new leader gives every session its whole time again. */
+/**
+ * Tracks when sessions expire. The deadlines exist only on the leader, and a new leader gives every session its full
+ * timeout.
+ */
 export class SessionDeadlines {
   readonly #sessions: KeyStore['sessions'];
-  /** A session that is `ending` can no longer be renewed, because its end may be in the log. */
+  /**
+   * The deadline of each session. An `ending` session can no longer be renewed, because its close may already be in the
+   * log.
+   */
   readonly #deadlines = new Map<string, number | 'ending'>();
   #checkedAt: MonotonicMs;
 
@@ -16,7 +22,7 @@ export class SessionDeadlines {
     this.#checkedAt = now;
   }
 
-  /** Call it only after a majority has confirmed the leader. Returns false if the session has ended. */
+  /** Extends a session, or returns false if it has ended. Call it only after a majority has confirmed the leader. */
   renew(id: string, now: MonotonicMs): boolean {
     const session = this.#sessions.get(id);
     if (session === undefined || this.#deadlines.get(id) === 'ending') return false;
@@ -24,11 +30,11 @@ export class SessionDeadlines {
     return true;
   }
 
-  /** Returns the sessions that must be closed, at each check until they are. */
+  /** Returns the expired sessions. Each is returned at every check until it is closed. */
   check(now: MonotonicMs): readonly string[] {
     const stoodStill = now - this.#checkedAt > stillMs;
     this.#checkedAt = now;
-    // Renewals that wait in the sockets are read first.
+    // After a stall, skip one check, so that renewals waiting in the sockets are read first.
     if (stoodStill) return [];
     for (const id of this.#deadlines.keys()) if (!this.#sessions.has(id)) this.#deadlines.delete(id);
     const ending: string[] = [];

@@ -23,7 +23,10 @@ import type { DatabaseOptions } from '../../store-options.js';
 
 const sweepPauseMs = 500;
 
-/** Throws `invalid-options` for a wrong URL, or if the client library is not installed. */
+/**
+ * Creates a registry backend on MySQL or PostgreSQL. Throws `invalid-options` if the URL is invalid or the driver is
+ * not installed.
+ */
 export async function connectSql(
   context: RegistryContext,
   type: 'mysql' | 'postgresql',
@@ -32,13 +35,13 @@ export async function connectSql(
   return new SqlBackend(context, await (type === 'mysql' ? loadMysql() : loadPostgresql()), options);
 }
 
-/** The registry in four tables. Only the clock of the database decides when a session ends. */
+/** Stores the registry in four SQL tables. Only the database's clock decides when a session expires. */
 class SqlBackend implements RegistryBackend {
   readonly #nodeName: string;
   readonly #prefix: string;
   readonly #now: string;
   readonly #tables: SqlTables;
-  /** Renewals wait neither for the lock of the writers nor for a large read. */
+  /** A dedicated connection for renewals, so that they wait neither for the write lock nor for a large read. */
   readonly #renewer: SqlConnection;
   readonly #reader: SqlConnection;
   readonly #writer: SqlConnection;
@@ -52,7 +55,7 @@ class SqlBackend implements RegistryBackend {
     const address = readDatabaseUrl(options);
     if (address.unused.length > 0) context.logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
     const watched = address.tls && new WatchedTls(address.tls, context);
-    // The state of the session reports an outage.
+    // Debug level is enough, because the session state already reports an outage.
     const onCancelError = (error: unknown): void => context.logger.debug('a statement was not cancelled', { error });
     const connect = async (socket: Socket): Promise<SqlQuery> => {
       const tls = watched && (await watched.current());
@@ -76,7 +79,7 @@ class SqlBackend implements RegistryBackend {
       () => void (watched && watched.stop()),
       repeatEvery(context, pollMs, () => this.#followers.poll()),
       repeatEvery(context, sweepPauseMs, () => this.#sweep()),
-      // MySQL closes our idle connections. The sweep keeps the writer busy.
+      // Keep these connections alive, because MySQL closes idle ones. The sweep does that for the writer.
       ...[this.#renewer, this.#reader].map((connection) =>
         repeatEvery(context, sweepPauseMs, async () => void (await connection.run((query) => query('SELECT 1')))),
       ),
@@ -99,9 +102,9 @@ class SqlBackend implements RegistryBackend {
     return this.#followers.add(path, afterRevision, follower);
   }
 
-  /** The id is the revision of an empty commit, so it is never used twice. */
+  /** The session id is the revision of an empty commit, so it is never reused. */
   async openSession(sessionMs: number): Promise<{ id: string; sessionMs: number }> {
-    // If all nodes were away, their keys must go before this node reads them.
+    // If all nodes were down, their expired keys must be deleted before this node reads them.
     await this.#sweep();
     let id = '';
     await this.#change(async (query, revision) => {
@@ -127,13 +130,13 @@ class SqlBackend implements RegistryBackend {
     for (const connection of [this.#renewer, this.#reader, this.#writer]) connection.close();
   }
 
-  /** Every node ends expired sessions. Their keys are deleted by an ordinary commit, which all watches see. */
+  /** Ends expired sessions; every node does this. Their keys are deleted by a normal commit, so all watches see it. */
   async #sweep(): Promise<void> {
     const isExpired = `expires_ms <= ${this.#now}`;
     const { rows } = await this.#writer.run((query) =>
       query(`SELECT id FROM ${this.#prefix}_sessions WHERE ${isExpired}`),
     );
-    // The condition is checked again, because a renewal may have been in flight.
+    // The expiry is checked again, because a renewal may have been in flight.
     for (const [id] of rows) await this.#endSession(columnToText(id), isExpired);
   }
 
@@ -146,7 +149,7 @@ class SqlBackend implements RegistryBackend {
     });
   }
 
-  /** Runs `prepare` with the lock of the writers, and then the commits that it returns. */
+  /** In one transaction under the write lock, runs `prepare` and then applies the commits that it returns. */
   async #change(
     prepare: (query: SqlQuery, revision: number) => Promise<readonly RegistryCommit[]>,
   ): Promise<readonly CommitResult[]> {

@@ -20,7 +20,10 @@ export class SqlConnection {
     this.#connect = connect;
   }
 
-  /** Rejects with `unavailable`, so the task must not change keys. */
+  /**
+   * Runs a task that must not change keys, because a failure is reported as `unavailable`, which means that it had no
+   * effect.
+   */
   run<T>(task: (query: SqlQuery) => Promise<T>): Promise<T> {
     const { clock, timeoutMs } = this.#context;
     const deadline = clock.now() + timeoutMs;
@@ -35,14 +38,14 @@ export class SqlConnection {
         const query = await awaitStore(clock, timeoutMs, this.#open.query);
         return await task((sql, values) => awaitStore(clock, timeoutMs, query(sql, values)));
       } catch (error) {
-        // This also cancels the statement, and rolls an open transaction back.
+        // Destroying the socket also cancels the statement and rolls back an open transaction.
         this.#open.socket.destroy();
         throw error instanceof ClusterError ? error : unavailable(this.#name, error);
       }
     });
   }
 
-  /** Rejects with `link-lost` if the answer to COMMIT is missing. */
+  /** Runs a task in a transaction. Rejects with `link-lost` if COMMIT fails, because its outcome is then unknown. */
   transaction<T>(task: (query: SqlQuery) => Promise<T>): Promise<T> {
     return this.run(async (query) => {
       await query('BEGIN');

@@ -11,23 +11,31 @@ const pageRevisionsMax = 128;
 const columns = 'revision, path, value, created, session_id';
 const between = 'revision > ? AND revision <= ?';
 
-/** The statements for the keys and their history. docs/reference/formats.md describes the tables. */
+/** The SQL statements for the keys and their change history. docs/reference/formats.md describes the tables. */
 export class SqlTables {
   readonly #prefix: string;
   readonly #dialect: SqlDialect;
+  /**
+   * Number of revisions in the next history page. It drops to 1 after a failed read, and doubles after a successful
+   * one.
+   */
   #pageRevisions = pageRevisionsMax;
+  /** Whether this node has ever found the tables. If so, it never creates them again. */
   #wereSeen = false;
 
-  /** The prefix MUST be a checked name, because it becomes part of statements. */
+  /** `prefix` MUST be validated, because it is interpolated into statements. */
   constructor(prefix: string, dialect: SqlDialect) {
     this.#prefix = prefix;
     this.#dialect = dialect;
   }
 
-  /** Creates the tables if they are missing and this node has never seen them. Existing tables need no right to create any. */
+  /**
+   * Creates the tables if they are missing and this node has never seen them. If they exist, no CREATE permission is
+   * needed.
+   */
   async prepare(query: SqlQuery): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      // Another connection may see new tables while an older answer is on its way.
+      // Read the flag first: another connection may find new tables while this query's older result is in flight.
       const wereSeen = this.#wereSeen;
       const found = await this.#findFormat(query);
       this.#wereSeen ||= found !== undefined;
@@ -35,24 +43,30 @@ export class SqlTables {
       if (found !== undefined) {
         throw new ClusterError('incompatible', `the tables ${this.#prefix}_* have format ${found}; update scalebus`);
       }
-      // New tables would count their revisions from 0, and so give out the tokens of locks again.
+      // New tables would restart the revisions at 0, and so reissue fencing tokens.
       if (wereSeen) {
         const text = `the tables ${this.#prefix}_* are gone; restore them, or restart all nodes to begin with empty ones`;
         throw new ClusterError('unavailable', text);
       }
-      // Nodes that start together can collide once at each statement.
+      // Nodes that start concurrently can collide once on each statement.
       await this.#create(query).catch((error: unknown) => {
         if (attempt > 6) throw error;
       });
     }
   }
 
-  /** Locks the one row that every writer needs. So commits become visible in the order of their revisions, and no reader can skip one. */
+  /**
+   * Locks the head row, which every writer needs, and returns the revision. Commits therefore become visible in
+   * revision order, and no reader can skip one.
+   */
   async lockRevision(query: SqlQuery): Promise<number> {
     return Number((await query(`SELECT revision FROM ${this.#prefix}_head WHERE id = 1 FOR UPDATE`)).rows[0]?.[0]);
   }
 
-  /** A writer reads no values: a large answer to a paused node would keep the server waiting with the lock. */
+  /**
+   * Reads keys by path. A writer passes `NULL` to omit the values, because sending a large result to a paused node
+   * would block the server while it holds the lock.
+   */
   async read(query: SqlQuery, paths: readonly string[], values: 'value' | 'NULL'): Promise<Map<string, RegistryEntry>> {
     const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
     const found = new Map<string, RegistryEntry>();
@@ -65,7 +79,7 @@ export class SqlTables {
 
   async list(query: SqlQuery, path: string): Promise<RegistryListing> {
     const stem = path === '/' ? '' : path;
-    // 0 is the character after the slash.
+    // `0` is the character after the slash, so it ends the range of the subtree.
     const [within, paths] = ['(path = ? OR (path >= ? AND path < ?))', [path, `${stem}/`, `${stem}0`]];
     const settled = await this.#readSettled(query);
     const { revision, rows } = await this.#select(query, `keys WHERE ${within}`, paths);
@@ -86,7 +100,7 @@ export class SqlTables {
     if (settled <= after) return { start: settled - revisionsKept, end: settled, hasMore: false, history: [] };
     const count = this.#pageRevisions;
     const end = Math.min(settled, after + count);
-    // If this page is too large for the deadline, the next attempt reads one revision.
+    // If this page is too large for the deadline, the next attempt reads only one revision.
     this.#pageRevisions = 1;
     const { revision, rows } = await this.#select(query, `changes WHERE ${between}`, [after, end]);
     this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
@@ -126,14 +140,17 @@ export class SqlTables {
   }
 
   /**
-   * Later statements see all commits up to this revision. The same statement may not: on a busy MariaDB, it can see a commit that has ended
-   * while it began, and miss the one before that.
+   * Returns a revision up to which later statements see all commits. A single statement has no such guarantee: on a
+   * busy MariaDB it can see a commit that finished as it began, and miss the previous one.
    */
   async #readSettled(query: SqlQuery): Promise<number> {
     return Number((await query(`SELECT revision FROM ${this.#prefix}_head`)).rows[0]?.[0]);
   }
 
-  /** No row is newer than the revision. See `#readSettled` for those that may be missing. */
+  /**
+   * Selects rows together with the head revision. No row is newer than that revision, but older ones may be missing:
+   * see `#readSettled`.
+   */
   async #select(
     query: SqlQuery,
     from: string,
@@ -175,7 +192,7 @@ export class SqlTables {
 
 const missingTableCodes = new Set<unknown>(['ER_NO_SUCH_TABLE', '42P01']);
 
-/** Reads a column of text or UTF-8 bytes. NULL is the empty text. */
+/** Converts a string or UTF-8 column to a string. NULL becomes the empty string. */
 export function columnToText(column: unknown): string {
   return typeof column === 'string' || Buffer.isBuffer(column) ? column.toString() : '';
 }
@@ -198,7 +215,7 @@ function marks(values: readonly unknown[]): string {
   return `(${values.map(() => '?').join()})`;
 }
 
-/** Keeps each statement below the limits of the servers for parameters and packets. */
+/** Splits rows into batches that stay below the servers' limits on parameters and packet size. */
 function* split(rows: readonly SqlValue[][]): Generator<SqlValue[][]> {
   let part: SqlValue[][] = [];
   let bytes = 0;

@@ -4,25 +4,30 @@ import type { RegistryEntry } from '../../api/registry-backend.js';
 import type { HistoryPage } from '../followers.js';
 import { toEntry } from './znode-records.js';
 
-/** ZooKeeper and each mirror keep the changes of this many transactions. */
+/** Number of recent transactions whose changes are retained, both in ZooKeeper and in each mirror. */
 export const transactionsKept = 500;
 
-/** What must happen to the znode of a path. A znode without an entry is only the parent of others. */
+/** An operation on the znode of a path. A znode without an entry exists only as the parent of others. */
 export interface ZnodeChange {
   readonly type: 'create' | 'update' | 'delete';
   readonly path: string;
   readonly entry: RegistryEntry | undefined;
 }
 
-/** The keys of the registry in the memory of one node. ZooKeeper itself has no history, and cannot read a tree at one moment. */
+/**
+ * An in-memory mirror of the registry's keys and recent history. ZooKeeper itself has no history, and cannot read a
+ * tree atomically.
+ */
 export class ZnodeMirror {
   readonly keys: KeyTree = new KeyTree();
-  /** The session of each ephemeral key. */
+  /** The session of each ephemeral key, by path. */
   readonly sessions: Map<string, string> = new Map();
+  /** Number of the last transaction that was applied. */
   transactions = 0;
   revision = 0;
-  /** The number of keys at or below each path. A path has a znode if it is in here. */
+  /** The number of keys at or below each path. A path has a znode exactly if it is in this map. */
   readonly #counts = new Map<string, number>();
+  /** The commits of each retained transaction, oldest first. */
   readonly #records: (readonly Revision[])[] = [];
 
   set(path: string, entry: RegistryEntry | undefined): void {
@@ -34,7 +39,10 @@ export class ZnodeMirror {
     else this.sessions.set(path, entry.session);
   }
 
-  /** Applies the next transaction. Changes contain whole entries, so it does no harm if the keys have some of them already. */
+  /**
+   * Applies the next transaction. Changes contain whole entries, so it is harmless if the keys already reflect some of
+   * them.
+   */
   apply(history: readonly Revision[]): void {
     for (const { revision, changes } of history) {
       for (const change of changes) this.set(change.path, change.type === 'put' ? toEntry(change) : undefined);
@@ -50,7 +58,7 @@ export class ZnodeMirror {
     return { start, end: this.revision, hasMore: false, history: this.#records.slice(Math.max(0, first)).flat() };
   }
 
-  /** The changes of znodes for a plan: parents are created before their children, and deleted after them. */
+  /** Returns the znode operations for a plan. Parents are created before their children, and deleted after them. */
   changesFor({ keys }: CommitPlan): ZnodeChange[] {
     const counts = new Map<string, number>();
     for (const [path, entry] of keys) this.#count(counts, path, entry);
@@ -72,7 +80,7 @@ export class ZnodeMirror {
   }
 }
 
-/** A path and its parents, without `/`. */
+/** Yields a path and its ancestors, except `/`. */
 export function* pathsUpFrom(path: string): Generator<string> {
   for (let above = path; above !== '/'; above = findParent(above) ?? '/') yield above;
 }

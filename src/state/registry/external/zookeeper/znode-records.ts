@@ -4,18 +4,17 @@ import type { RegistryChange, RegistryEntry } from '../../api/registry-backend.j
 
 const format = 1;
 
-/** The znode `head`: how many transactions there were, and the revision after the last one. */
+/** Contents of the `head` znode: the number of transactions so far, and the revision after the last one. */
 export interface Head {
   readonly transactions: number;
   readonly revision: number;
 }
 
-/** Writes the znode `head`. */
 export function writeHead({ transactions, revision }: Head): string {
   return JSON.stringify({ format, transactions, revision });
 }
 
-/** Throws `incompatible` for another format. */
+/** Parses the `head` znode. Throws `incompatible` for another format version. */
 export function readHead(text: string): Head {
   const head = parse(text);
   if (readField(head, 'format') !== format) {
@@ -24,12 +23,12 @@ export function readHead(text: string): Head {
   return { transactions: numberOf(head, 'transactions'), revision: numberOf(head, 'revision') };
 }
 
-/** Reads the znode of a key. Throws `damaged`. */
+/** Parses the znode of a key. Throws `damaged` if it is malformed. */
 export function readEntry(text: string): RegistryEntry {
   return toEntry(parse(text));
 }
 
-/** Reads the record of one transaction. Throws `damaged`. */
+/** Parses the commits of one transaction. Throws `damaged` if they are malformed. */
 export function readHistory(text: string): readonly Revision[] {
   return toList(parse(text)).map((commit) => ({
     revision: numberOf(commit, 'revision'),
@@ -37,7 +36,7 @@ export function readHistory(text: string): readonly Revision[] {
   }));
 }
 
-/** Takes the fields of an entry from a value. Throws `damaged`. */
+/** Extracts the fields of an entry from a value. Throws `damaged` if one is missing. */
 export function toEntry(value: unknown): RegistryEntry {
   const entry = {
     path: textOf(value, 'path'),
@@ -48,7 +47,7 @@ export function toEntry(value: unknown): RegistryEntry {
   return readField(value, 'session') === undefined ? entry : { ...entry, session: textOf(value, 'session') };
 }
 
-/** ZooKeeper refuses some characters in names, such as emoji. */
+/** Percent-encodes the characters that ZooKeeper rejects in names, such as emoji. */
 export function escapePath(path: string): string {
   return path.replaceAll(/[%\u{d800}-\u{10ffff}]/gu, encodeURIComponent);
 }

@@ -12,16 +12,24 @@ const lossText =
   'the servers have lost data that this node has seen; give them their data back, or restart all nodes to continue with what they have';
 const restoreText = 'the servers have come back with older data than this node has seen: restart all nodes';
 
-/** Reads and writes the znodes that docs/reference/formats.md describes. Call one method at a time. */
+/**
+ * Reads and writes the znodes that docs/reference/formats.md describes, and mirrors them in memory. Each transaction
+ * updates the `head` znode conditionally on its version, which serializes the writers. Calls must not overlap.
+ */
 export class ZnodeStore {
   readonly #client: ZookeeperClient;
   readonly #root: string;
   readonly #requestBytesMax: number;
   readonly #faults: FaultLog;
   #mirror: ZnodeMirror | undefined;
+  /** Version of the `head` znode at the last read. A write succeeds only if it is unchanged. */
   #headVersion = 0;
+  /** Creation stamp of the `head` znode at the last read. A different one means that the znode was recreated. */
   #headBirth = '';
-  /** The servers were restored from a backup. Other nodes may since have written as many transactions as this one has seen. */
+  /**
+   * Whether the servers were restored from a backup. It is never reset, because other nodes may since have written as
+   * many transactions as this one has seen.
+   */
   #wentBack = false;
   #hasLostData = false;
 
@@ -32,22 +40,25 @@ export class ZnodeStore {
     this.#requestBytesMax = requestBytesMax;
   }
 
-  /** The keys as last seen; `undefined` before the first `refresh`. */
+  /** The keys as last read, or `undefined` before the first `refresh`. */
   get mirror(): ZnodeMirror | undefined {
     return this.#mirror;
   }
 
-  /** The last `refresh` that reached the servers has found that they lack data. */
+  /** Whether the last `refresh` that reached the servers found that they have lost data. */
   get hasLostData(): boolean {
     return this.#hasLostData;
   }
 
-  /** A check passes the leader like a write. After it, the server has every write that was confirmed before. */
+  /**
+   * Waits until the connected server has every write that was confirmed before. It sends a check, which goes through
+   * the leader like a write.
+   */
   async barrier(): Promise<void> {
     await this.#client.call(multi([[operations.check, `${this.#root}/head`, anyVersion]]), results.noNode);
   }
 
-  /** Brings the mirror to the state of the connected server, and watches for the next change. */
+  /** Updates the mirror to the state of the connected server, and watches for the next change. */
   async refresh(): Promise<ZnodeMirror> {
     const head = await this.#readHead();
     if (this.#mirror === undefined || !(await this.#replay(this.#mirror, head))) this.#mirror = await this.#load(head);
@@ -92,7 +103,7 @@ export class ZnodeStore {
       return readHead(found.text);
     }
     const missing = ['keys', 'changes', 'sessions'].map((name) => `${this.#root}/${name}`);
-    // Creating a parent that exists would need rights outside the namespace.
+    // Create only the missing ancestors. Creating one that exists would need permissions outside the namespace.
     for (const path of pathsUpFrom(this.#root)) {
       if ((await client.read(path)) !== undefined) break;
       missing.unshift(path);
@@ -105,7 +116,10 @@ export class ZnodeStore {
     return this.#readHead();
   }
 
-  /** Rejects if data is lost. Going on would count the revisions again, and so give out the tokens of locks a second time. */
+  /**
+   * Reads the `head` znode, and rejects if the servers have lost data. Continuing would repeat revisions, and so
+   * reissue fencing tokens.
+   */
   async #findHead(): Promise<Znode | undefined> {
     const seen = this.#mirror?.transactions ?? 0;
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
@@ -113,7 +127,7 @@ export class ZnodeStore {
       seen === 0 || (!this.#wentBack && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
     let head = await read();
     if (!isKnown(head)) {
-      // This server may only be behind the others.
+      // This server may merely lag behind the others.
       await this.barrier();
       head = await read();
     }
@@ -125,7 +139,7 @@ export class ZnodeStore {
     throw unavailable('ZooKeeper', text);
   }
 
-  /** Returns false if the needed changes are gone. */
+  /** Applies the transactions up to `head` to the mirror. Returns false if they are no longer retained. */
   async #replay(mirror: ZnodeMirror, head: Head): Promise<boolean> {
     while (mirror.transactions < head.transactions) {
       const length = Math.min(readsAtOnce, head.transactions - mirror.transactions);
@@ -138,7 +152,10 @@ export class ZnodeStore {
     return mirror.transactions === head.transactions;
   }
 
-  /** Other nodes write while the keys are read. Replaying their changes makes the copy exact. */
+  /**
+   * Builds a new mirror by walking the tree. Other nodes may write during the walk, so their transactions are replayed
+   * afterwards to make it consistent.
+   */
   async #load(before: Head): Promise<ZnodeMirror> {
     const mirror = new ZnodeMirror();
     const paths = [`${this.#root}/keys`];
@@ -150,7 +167,7 @@ export class ZnodeStore {
     };
     while (paths.length > 0) await Promise.all(paths.splice(-readsAtOnce).map(visit));
     const head = await this.#readHead();
-    // Some earlier changes are read too, for watches that begin in the past.
+    // Also replay some earlier transactions, for watches that start at a past revision.
     mirror.transactions = Math.max(0, Math.min(before.transactions, head.transactions - transactionsKept / 2));
     if (await this.#replay(mirror, head)) return mirror;
     throw unavailable('ZooKeeper', 'the keys changed too often while this node read them');

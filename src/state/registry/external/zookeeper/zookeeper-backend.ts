@@ -26,7 +26,10 @@ import { WatchedTls } from '../../../../io/tls/certificates.js';
 
 const sweepPauseMs = 500;
 
-/** The registry in ZooKeeper. A session is an ephemeral znode. Any node deletes the keys of an ended session, so that all watches see it. */
+/**
+ * Stores the registry in ZooKeeper. A session is an ephemeral znode. When it ends, any node deletes its keys with
+ * normal commits, so that all watches see it.
+ */
 export class ZookeeperBackend implements RegistryBackend {
   readonly #context: RegistryContext;
   readonly #deps: ZookeeperClientDeps;
@@ -34,7 +37,7 @@ export class ZookeeperBackend implements RegistryBackend {
   readonly #client: ZookeeperClient;
   readonly #store: ZnodeStore;
   readonly #inOrder = createSerializer();
-  /** Each session has its own connection, so only its renewals keep it alive. */
+  /** The client of each session, by id. Each has its own connection, so that only its renewals keep it alive. */
   readonly #sessions = new Map<string, ZookeeperClient>();
   readonly #reads: Batches<undefined, ZnodeMirror>;
   readonly #commits: Batches<RegistryCommit, CommitResult>;
@@ -64,7 +67,7 @@ export class ZookeeperBackend implements RegistryBackend {
       const mirror = await this.#inOrder(() => this.#readCurrent());
       return reads.map(() => mirror);
     });
-    // A value is written twice, and JSON can make it six times as long.
+    // Leave room: a value is written twice, and JSON escaping can make it six times as long.
     this.#commits = new Batches(context, requestBytesMax / 16, (commits) => this.#inOrder(() => this.#write(commits)));
     this.#stop = repeatEvery(context, sweepPauseMs, () => this.#sweep());
   }
@@ -103,9 +106,9 @@ export class ZookeeperBackend implements RegistryBackend {
     }
   }
 
-  /** A write, because a server that has lost its majority would still answer a ping. */
+  /** Renews with a write, because a server that has lost its majority would still respond to a ping. */
   async renewSession(id: string): Promise<boolean> {
-    // A backup can have the session without its locks, which others then take.
+    // A restored backup may contain the session but not its locks, which others would then acquire.
     if (this.#store.hasLostData) return false;
     const renewal = [operations.setData, `${this.#sessionsPath}/${id}`, this.#context.nodeName, anyVersion] as const;
     return (await this.#sessions.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
@@ -114,7 +117,7 @@ export class ZookeeperBackend implements RegistryBackend {
   async closeSession(id: string): Promise<void> {
     this.#sessions.get(id)?.close();
     this.#sessions.delete(id);
-    // In a ZooKeeper that has lost its data, this id may be that of another node. The read rejects then.
+    // If ZooKeeper has lost its data, this id may belong to another node. The refresh rejects in that case.
     await this.#inOrder(() => this.#store.refresh());
     await this.#client.call([operations.delete, `${this.#sessionsPath}/${id}`, anyVersion], results.noNode);
     await this.#sweep();
@@ -136,44 +139,48 @@ export class ZookeeperBackend implements RegistryBackend {
     return this.#store.refresh();
   }
 
-  /** Decides the commits on the mirror. If the mirror was old, ZooKeeper refuses the write, and they are decided again. */
+  /**
+   * Plans the commits against the mirror and writes them optimistically. If the mirror was stale, ZooKeeper rejects the
+   * write, and they are planned again.
+   */
   async #write(commits: readonly RegistryCommit[]): Promise<readonly CommitResult[]> {
     const { clock, timeoutMs } = this.#context;
     const deadline = clock.now() + timeoutMs;
     let sessions = sessionsOf(commits).filter((id) => /^s-?\d+$/.test(id));
     for (let isCurrent = false; clock.now() < deadline; isCurrent = true) {
-      // A writer that has just won reads too. Otherwise it would always be ahead of the others.
+      // Refresh even after winning the last write. Otherwise this writer would always be ahead, and starve the others.
       const mirror = await this.#store.refresh();
       const { revision, keys } = mirror;
       const open = new Set(sessions);
       const plan = planCommits({ revision, get: (path) => keys.get(path), hasSession: (id) => open.has(id) }, commits);
       if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
-      // A refused write has passed the leader already.
+      // A rejected write has already gone through the leader, so it needs no barrier.
       if (plan.history.length === 0) await this.#store.barrier();
       if (open.size > 0) sessions = (await this.#client.children(this.#sessionsPath)).filter((id) => open.has(id));
     }
     throw unavailable('ZooKeeper', 'other nodes always wrote first; try again');
   }
 
+  /** Deletes the ephemeral keys of sessions that have ended. */
   async #sweep(): Promise<void> {
     const orphans = await this.#inOrder(async () => {
       const { sessions, keys } = await this.#store.refresh();
-      // The sessions are read after the keys, so a missing session has ended and is not just new.
+      // Sessions are read after the keys, so a missing session has ended and is not merely new.
       const find = async (): Promise<RegistryEntry[]> => {
         const open = new Set(await this.#client.children(this.#sessionsPath));
         return [...sessions].flatMap(([path, id]) => (open.has(id) ? [] : (keys.get(path) ?? [])));
       };
       if ((await find()).length === 0) return [];
-      // The client may have started over at a server that is behind.
+      // The client may have reconnected without its session, to a server that lags behind.
       await this.#store.barrier();
       return find();
     });
-    // The youngest keys go first, so that a waiter of the ended session never appears as the holder of a lock.
+    // Delete the newest keys first, so that a waiter of the ended session never appears to hold a lock.
     const ordered = orphans.toSorted((left, right) => right.created - left.created);
     await Promise.all(
       ordered.map(({ path, revision }) => this.commit({ ...deletionOf([path]), conditions: [{ path, revision }] })),
     );
-    // A watch ends with its connection.
+    // Poll too, because a ZooKeeper watch is lost with its connection.
     await this.#followers.poll();
   }
 }

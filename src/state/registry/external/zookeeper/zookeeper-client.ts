@@ -17,7 +17,6 @@ import {
 } from './zookeeper-wire.js';
 import type { WatchedTls } from '../../../../io/tls/certificates.js';
 
-/** What a client needs. */
 export interface ZookeeperClientDeps {
   readonly clock: Clock;
   readonly servers: ServerList;
@@ -27,23 +26,23 @@ export interface ZookeeperClientDeps {
   readonly sessionMs: number;
   readonly onWatch: () => void;
   /**
-   * If no server takes the connection, the client begins again without its session. A server that has lost its data closes the connection of
-   * a client that has seen more, and gives no reason. The owner MUST have no ephemeral znode, and MUST notice lost data itself.
+   * If no server accepts the connection, discard the session and connect as a new client. A server that has lost its
+   * data disconnects a client that has seen later transactions, without giving a reason. The owner MUST have no
+   * ephemeral znodes, and MUST detect data loss itself.
    */
   readonly startsOver?: boolean;
 }
 
-/** The data of a znode. */
 export interface Znode {
   readonly text: string;
-  /** The transaction and the time of its creation. They tell it from an earlier znode of the same path. */
+  /** The zxid and time of the znode's creation. They distinguish it from an earlier znode with the same path. */
   readonly birth: string;
   readonly version: number;
   readonly hasChildren: boolean;
 }
 
 const noSession: readonly Field[] = [0, 0, new Uint8Array(16)];
-/** A server that is starting may accept a connection and never answer. */
+/** Cap on the handshake timeout, because a starting server may accept a connection and never respond. */
 const connectMsMax = 4000;
 const authRequest = -4;
 const allRights = 31;
@@ -63,19 +62,25 @@ const refusals = new Map([
   [-127, 'the server is overloaded, and has dropped the request'],
 ]);
 
-/** One session of ZooKeeper, which moves to another server if needed. It sends no pings: only calls keep it alive. After its end, the next call opens a new one. */
+/**
+ * One ZooKeeper session, which fails over between servers. It sends no pings, so only calls keep it alive. After it
+ * expires, the next call opens a new one.
+ */
 export class ZookeeperClient {
   /**
-   * Half of the session time that the server has granted. A follower reports a call to the leader only with its next ping, so the last
-   * confirmed renewal may never count. The one before it then has to last.
+   * Half of the session timeout that the server granted. A ZooKeeper follower reports activity to its leader only with
+   * its next ping, so the last confirmed renewal may never count, and the previous one must then last.
    */
   sessionMs: number;
   readonly #deps: ZookeeperClientDeps;
   #socket: ZookeeperSocket | undefined;
   #connecting: Promise<ZookeeperSocket> | undefined;
-  /** The id in two halves, and the password. */
+  /** The session id as two 32-bit halves, and the session password. */
   #session = noSession;
-  /** A server that is behind this transaction refuses the connection, so reads never go back in time. */
+  /**
+   * The last zxid seen, as two halves. A server that is behind it refuses the connection, so reads never go back in
+   * time.
+   */
   #lastSeen: readonly Field[] = [0, 0];
   #requests = 0;
   #isClosed = false;
@@ -85,13 +90,13 @@ export class ZookeeperClient {
     this.sessionMs = deps.sessionMs;
   }
 
-  /** Makes the operation that creates a znode. With a login, only that user has access to it. */
+  /** Builds a create operation. With a login, only that user has access to the znode. */
   creation(path: string, text: string, mode: 'lasting' | 'ephemeral-sequential' = 'lasting'): Operation {
     const identity = this.#deps.login === undefined ? ['world', 'anyone'] : ['auth', ''];
     return [operations.create, path, text, 1, allRights, ...identity, mode === 'lasting' ? 0 : 3];
   }
 
-  /** Resolves with the answer, or with `undefined` if the server gave one of the expected errors. */
+  /** Resolves with the response, or with `undefined` if the server returned one of the `expected` error codes. */
   async call(operation: Operation, ...expected: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
     this.#requests = (this.#requests % 0x7fff_ffff) + 1;
@@ -101,7 +106,7 @@ export class ZookeeperClient {
     const code = readInt(answer) || (operation[0] === operations.multi ? readMultiResult(answer) : results.ok);
     if (code === results.ok) return answer;
     if (expected.includes(code)) return undefined;
-    // Codes from -100 down are refusals. The others are failures of the server.
+    // Codes of -100 and below are rejections, which had no effect. The others are server failures.
     throw (code <= -100 ? unavailable : resultUnknown)('ZooKeeper', refusals.get(code) ?? `error code ${code}`);
   }
 
@@ -109,12 +114,12 @@ export class ZookeeperClient {
     const answer = await this.call([operations.getData, path, watch], results.noNode);
     if (answer === undefined) return undefined;
     const text = bytesToText(readBytes(answer));
-    // The record Stat begins with the transactions of the creation and of the last change, and their times, of eight bytes each.
+    // The Stat record begins with czxid, mzxid, ctime and mtime, of eight bytes each. Use czxid and ctime.
     const birth = Array.from({ length: 8 }, () => readInt(answer))
       .filter((_, at) => at % 4 < 2)
       .join();
     const version = readInt(answer);
-    // Four more fields come before the number of children.
+    // Skip cversion, aversion, ephemeralOwner and dataLength to reach numChildren.
     answer.skip(20);
     return { text, birth, version, hasChildren: readInt(answer) > 0 };
   }
@@ -124,13 +129,13 @@ export class ZookeeperClient {
     return answer === undefined ? [] : readTexts(answer);
   }
 
-  /** The server ends the session after its time. */
+  /** Closes only the connection. The server ends the session when it times out. */
   close(): void {
     this.#isClosed = true;
     this.#socket?.close();
   }
 
-  /** If a server hangs, time is left to move the session to another one. */
+  /** Timeout of one request. If a server hangs, enough time remains to move the session to another one. */
   get #timeoutMs(): number {
     return Math.ceil(this.sessionMs / 3);
   }

@@ -7,10 +7,10 @@ import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';
 import type { ConnectTls } from '../../../../io/tls/tls-options.js';
 
-/** The request number of a packet that reports a watch. */
+/** The request id (xid) of a watch notification. */
 const notification = -1;
 
-/** One connection to the current server. ZooKeeper answers in the order of the requests. */
+/** One connection to the current server. ZooKeeper responds in request order. */
 export class ZookeeperSocket {
   readonly #clock: Clock;
   readonly #socket: Socket;
@@ -46,7 +46,7 @@ export class ZookeeperSocket {
     return !this.#socket.destroyed;
   }
 
-  /** Resolves with the answer after its first number. A missing answer closes the connection. */
+  /** Sends a request, and resolves with the response after its first integer. A timeout closes the connection. */
   async ask(fields: readonly Field[], timeoutMs: number): Promise<ByteReader> {
     if (!this.isOpen) throw unavailable('ZooKeeper', 'the connection is closed');
     const answer = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));

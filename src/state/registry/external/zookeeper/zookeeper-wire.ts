@@ -1,13 +1,13 @@
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 
-/** A field of a ZooKeeper record: a number of four bytes, a flag of one byte, or text or bytes after their length. */
+/** A field of a ZooKeeper record: a 32-bit integer, a one-byte boolean, or a length-prefixed string or byte array. */
 export type Field = number | boolean | string | Uint8Array;
 
 /** The code of an operation and its fields. */
 export type Operation = readonly [code: number, ...fields: Field[]];
 
-/** The operations that the registry uses. */
+/** Opcodes of the operations that the registry uses. */
 export const operations = {
   create: 1,
   delete: 2,
@@ -27,7 +27,7 @@ export const anyVersion = -1;
 
 const packetBytesMax = 0x400_0000;
 
-/** Writes fields as one packet, with its length. */
+/** Encodes fields as one length-prefixed packet. */
 export function writePacket(fields: readonly Field[]): Uint8Array {
   const writer = new ByteWriter();
   writer.u32(0);
@@ -45,12 +45,15 @@ export function writePacket(fields: readonly Field[]): Uint8Array {
   return packet;
 }
 
-/** Makes one atomic operation of several. */
+/** Combines several operations into one atomic `multi`. */
 export function multi(parts: readonly Operation[]): Operation {
   return [operations.multi, ...parts.flatMap(([code, ...fields]) => [code, false, -1, ...fields]), -1, true, -1];
 }
 
-/** Reads the result code of a `multi`. If it failed, each part has an error, and the first one that is not 0 is the cause. */
+/**
+ * Reads the result code of a `multi`. If it failed, each part has an error code, and the first nonzero one is the
+ * cause.
+ */
 export function readMultiResult(reader: ByteReader): number {
   while (readInt(reader) === -1 && reader.u8() === 0) {
     reader.skip(4);
@@ -60,30 +63,30 @@ export function readMultiResult(reader: ByteReader): number {
   return results.ok;
 }
 
-/** Reads a signed number of four bytes. */
+/** Reads a signed 32-bit integer. */
 export function readInt(reader: ByteReader): number {
   return reader.u32() | 0;
 }
 
-/** Reads bytes after their length. Throws RangeError if they are cut. */
+/** Reads length-prefixed bytes. Throws RangeError if they are truncated. */
 export function readBytes(reader: ByteReader): Uint8Array {
   const bytes = reader.bytes(Math.max(0, readInt(reader)));
   if (!reader.ok) throw new RangeError('the answer of ZooKeeper is malformed');
   return bytes;
 }
 
-/** Reads a list of texts. Throws RangeError if it is cut. */
+/** Reads a list of strings. Throws RangeError if it is truncated. */
 export function readTexts(reader: ByteReader): string[] {
   const texts = [];
   for (let left = readInt(reader); left > 0; left -= 1) texts.push(bytesToText(readBytes(reader)));
   return texts;
 }
 
-/** Cuts a stream of bytes into packets. */
+/** Splits a byte stream into length-prefixed packets. */
 export class PacketSplitter {
   readonly #buffer = new ByteWriter();
 
-  /** Throws RangeError for a length that no ZooKeeper sends. */
+  /** Returns the packets that `bytes` completes. Throws RangeError for a length that no ZooKeeper server sends. */
   add(bytes: Uint8Array): ByteReader[] {
     this.#buffer.bytes(bytes);
     let rest = this.#buffer.view();

@@ -1,14 +1,16 @@
-/** The first election and one split vote are normal. */
+/** Number of terms without backoff. The first election and one split vote are normal. */
 const normalTerms = 2;
 const factorMax = 8;
 
 /**
- * Gives elections more time while terms pass without a commit. An election needs two syncs in a row. If they take longer than its timeout, each
- * election is ended by the next one, and voters with slow disks never get a leader.
+ * Exponential backoff of the election timeout while terms pass without a commit. An election needs two consecutive disk
+ * syncs. If these take longer than the timeout, each election is interrupted by the next, and voters with slow disks
+ * never elect a leader.
  */
 export class ElectionPatience {
+  /** The commit index when the latest term began. */
   #commit = -1;
-  /** Terms that have begun since `#commit` was reached. */
+  /** Number of terms that have begun since `#commit` was reached. */
   #terms = 0;
 
   termBegan(commit: number): void {
@@ -16,7 +18,7 @@ export class ElectionPatience {
     this.#commit = commit;
   }
 
-  /** What the timeout is multiplied with. */
+  /** Returns the multiplier of the election timeout. */
   factor(commit: number): number {
     return commit === this.#commit ? Math.min(factorMax, 2 ** Math.max(0, this.#terms - normalTerms)) : 1;
   }

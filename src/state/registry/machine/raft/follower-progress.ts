@@ -1,29 +1,31 @@
 import type { MonotonicMs } from '../../../../base/clock.js';
 
-/** What the leader knows about one other voter. */
+/** The leader's view of one follower's replication progress. */
 export class FollowerProgress {
   readonly id: string;
-  /** The last entry that is equal on both sides, and stored there. */
+  /** Highest index that is known to match the leader's log and to be synced on the follower (Raft's matchIndex). */
   match = 0;
-  /** The next entry to send. */
+  /** Index of the next entry to send (Raft's nextIndex). */
   next: number;
-  /** The last round that this voter answered. */
+  /** The latest round to which the follower has responded. */
   round = 0;
   heardAt: MonotonicMs;
   /**
-   * `probe`: it is not known where the logs are equal, so one message at a time. `stream`: entries follow without waiting. `snapshot`: it
-   * gets parts of a snapshot.
+   * How the leader replicates to this follower:
+   * - `probe`: the match index is unknown, so one message is in flight at a time.
+   * - `stream`: entries are pipelined.
+   * - `snapshot`: a snapshot is sent in chunks.
    */
   mode: 'probe' | 'stream' | 'snapshot' = 'probe';
-  /** In mode `probe`: a message waits for its answer. */
+  /** In `probe` mode: whether a message is awaiting its response. */
   isWaiting = false;
-  /** In mode `snapshot`: where the next part begins. */
+  /** In `snapshot` mode: byte offset of the next chunk. */
   offset = 0;
-  /** In mode `snapshot`: which one. */
+  /** In `snapshot` mode: index of the snapshot being sent. */
   snapshotIndex = 0;
-  /** In mode `snapshot`: the round in which the last part was sent. */
+  /** In `snapshot` mode: the round in which the last chunk was sent. */
   partRound = 0;
-  /** The last entry of each message without an answer. */
+  /** Index of the last entry of each unacknowledged message, oldest first. */
   readonly flights: number[] = [];
 
   constructor(id: string, next: number, now: MonotonicMs) {
@@ -32,12 +34,12 @@ export class FollowerProgress {
     this.heardAt = now;
   }
 
-  /** Says whether entries may be sent before another answer comes. */
+  /** Whether more entries may be sent without waiting for a response. */
   canSend(messagesMax: number): boolean {
     return this.mode !== 'snapshot' && !this.isWaiting && this.flights.length < messagesMax;
   }
 
-  /** Notes that the logs are equal up to an entry. Returns false for an outdated answer. */
+  /** Records that the logs match up to `index`. Returns false for a stale response. */
   matched(index: number): boolean {
     while ((this.flights[0] ?? Infinity) <= index) this.flights.shift();
     const isNew = index > this.match;
@@ -51,7 +53,10 @@ export class FollowerProgress {
     return isNew;
   }
 
-  /** Notes that the logs differ at `previous`. `hint` is the last entry that may be equal. Returns false for an outdated answer. */
+  /**
+   * Records that the logs differ at `previous`. `hint` is the last index that may match. Returns false for a stale
+   * response.
+   */
   differed(previous: number, hint: number): boolean {
     const isOld = previous <= this.match || (this.mode === 'probe' && previous !== this.next - 1);
     if (isOld || this.mode === 'snapshot') return false;
@@ -59,7 +64,7 @@ export class FollowerProgress {
     return true;
   }
 
-  /** Begins to search for the last equal entry. */
+  /** Switches to `probe` mode, to search for the last matching entry. */
   probe(next: number): void {
     this.mode = 'probe';
     this.next = next;

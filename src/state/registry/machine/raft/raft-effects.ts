@@ -1,20 +1,23 @@
 import type { RaftEntry, Voter } from './raft-entry.js';
 import type { RaftMessage } from './raft-message.js';
 
-/** Times and limits. They may differ between voters. */
+/** Timeouts and limits of Raft. They may differ between voters. */
 export interface RaftRules {
   readonly heartbeatMs: number;
-  /** A voter that hears no leader for this long, and up to twice as long, starts an election. */
+  /**
+   * Minimum election timeout. A voter starts an election after one to two times this long without a message from a
+   * leader.
+   */
   readonly electionMs: number;
-  /** Bytes of entries that wait for a majority. At the limit the leader refuses more. */
+  /** Limit on the size of uncommitted entries. At the limit the leader refuses proposals. */
   readonly waitingBytesMax: number;
-  /** Entries of one message. */
+  /** Target size of the entries, or of the snapshot chunk, in one message. */
   readonly messageBytes: number;
-  /** Messages with entries that one voter has not answered. */
+  /** Limit on unacknowledged messages with entries, for each follower. */
   readonly messagesMax: number;
 }
 
-/** Suits an event loop that may stand still for 100 ms, and disks that need some milliseconds. */
+/** These defaults suit an event loop that may stall for 100 ms, and disks that sync in a few milliseconds. */
 export const defaultRaftRules: RaftRules = {
   heartbeatMs: 250,
   electionMs: 1000,
@@ -23,14 +26,14 @@ export const defaultRaftRules: RaftRules = {
   messagesMax: 16,
 };
 
-/** What a voter must never forget, and stores in one write. */
+/** The current term and vote. A voter must never lose them, and stores both in one write. */
 export interface StoredVote {
   readonly term: number;
-  /** The voter that got the vote in this term; empty if none did. */
+  /** Id of the candidate that got the vote in this term, or empty if none did. */
   readonly vote: string;
 }
 
-/** The state up to an entry. */
+/** The state after applying all entries up to `index`. */
 export interface RaftSnapshot {
   readonly index: number;
   readonly term: number;
@@ -39,23 +42,32 @@ export interface RaftSnapshot {
 }
 
 /**
- * What the state machine has its driver do. The methods MUST NOT call the state machine.
+ * The side effects that the state machine requests from its driver. The methods MUST NOT call back into the state
+ * machine.
  *
- * The driver stores in the order of these calls, and reports each end: `saveVote` with `voteSaved()`; `write` and `install` with `written()`.
- * After a failure it stops the voter for good: whether the data is stored is not known, so nothing more may be said about it.
+ * The driver stores data in call order, and reports each completion: `saveVote` with `voteSaved()`, and `write` and
+ * `install` with `written()`. After a failed write it stops the voter for good, because it is unknown what was stored.
  */
 export interface RaftEffects {
   saveVote(vote: StoredVote): void;
-  /** Removes all entries from `from` on, then stores these, so that they survive a power failure. */
+  /** Truncates the log at `from`, then appends and syncs `entries`. */
   write(from: number, entries: readonly RaftEntry[]): void;
-  /** Replaces state and log by a snapshot: at once in memory, and in the order of the writes on the disk. */
+  /**
+   * Replaces the state and the log with a snapshot: immediately in memory, and in order with the other writes on disk.
+   */
   install(snapshot: RaftSnapshot): void;
-  /** Sends a message, which may get lost. */
+  /** Sends a message, which may be lost. */
   send(to: string, message: RaftMessage): void;
-  /** An entry is committed. Each comes once, in order. */
+  /** Applies a committed entry. It is called once for each entry, in order. */
   apply(index: number, entry: RaftEntry): void;
-  /** This voter led when `read` was called, and all entries that were committed then are applied. */
+  /**
+   * Reports that a read may be served: this voter was leader when `read` was called, and all entries committed by then
+   * are applied.
+   */
   readReady(id: number): void;
-  /** The role, the term or the leader changed. Reads and proposals of an earlier leadership get no more notifications. */
+  /**
+   * Reports that the role, the term or the leader has changed. Reads and proposals of an earlier leadership get no more
+   * notifications.
+   */
   changed(): void;
 }

@@ -1,15 +1,17 @@
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 
-/** One voter. Its id is made with its data, so a voter that lost its disk is a new one. */
+/** A voting member. Its id is created together with its data, so a voter that has lost its disk is a new voter. */
 export interface Voter {
   readonly id: string;
-  /** Where it can be reached: `host:port`. */
+  /** The voter's `host:port`. */
   readonly address: string;
 }
 
 /**
- * One entry of the log. `command`: for the state that is built on the log. `empty`: the first one of each leader. `voters`: who votes from here
- * on; it counts as soon as it is in the log.
+ * One entry of the Raft log:
+ * - `command`: input for the replicated state.
+ * - `empty`: the first entry of each leader.
+ * - `voters`: a new voter list, which takes effect as soon as it is in the log.
  */
 export interface RaftEntry {
   readonly term: number;
@@ -17,23 +19,23 @@ export interface RaftEntry {
   readonly data: Uint8Array;
 }
 
-/** Largest number of voters. More make every write slower and nothing safer. */
+/** Maximum number of voters. More would slow down every write without adding safety. */
 export const votersMax = 9;
-/** Largest data of one entry. */
+/** Maximum size of the data of one entry. */
 export const entryBytesMax = 0x0080_0000;
 const addressBytesMax = 300;
 const idBytesMax = 64;
 
 const kinds = ['command', 'empty', 'voters'] as const;
 
-/** Writes an entry as it is stored and sent. */
+/** Writes an entry in the format used both on disk and on the wire. */
 export function writeEntry(writer: ByteWriter, entry: RaftEntry): void {
   writer.u8(kinds.indexOf(entry.kind));
   writer.varint(entry.term);
   writer.block(entry.data);
 }
 
-/** Reads an entry; `undefined` when its kind is unknown. */
+/** Reads an entry. Returns `undefined` if its kind is unknown. */
 export function readEntry(reader: ByteReader): RaftEntry | undefined {
   const kind = kinds[reader.u8()];
   const term = reader.varint();
@@ -41,7 +43,6 @@ export function readEntry(reader: ByteReader): RaftEntry | undefined {
   return kind === undefined ? undefined : { term, kind, data };
 }
 
-/** Writes a list of voters. */
 export function writeVoters(writer: ByteWriter, voters: readonly Voter[]): void {
   writer.u8(voters.length);
   for (const { id, address } of voters) {
@@ -50,7 +51,6 @@ export function writeVoters(writer: ByteWriter, voters: readonly Voter[]): void 
   }
 }
 
-/** Reads a list of voters. */
 export function readVoters(reader: ByteReader): readonly Voter[] {
   const count = reader.u8();
   if (count > votersMax) reader.fail();
@@ -61,14 +61,14 @@ export function readVoters(reader: ByteReader): readonly Voter[] {
   return voters;
 }
 
-/** The data of an entry that names the voters. */
+/** Encodes the data of a `voters` entry. */
 export function votersToBytes(voters: readonly Voter[]): Uint8Array {
   const writer = new ByteWriter();
   writeVoters(writer, voters);
   return writer.take();
 }
 
-/** Reads the data of an entry that names the voters; `undefined` when it is malformed. */
+/** Decodes the data of a `voters` entry. Returns `undefined` if it is malformed. */
 export function findVoters(data: Uint8Array): readonly Voter[] | undefined {
   const reader = new ByteReader(data);
   const voters = readVoters(reader);
