@@ -10,18 +10,19 @@ import type { Digest } from './read-sources.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
 /**
- * Gives a text that changes with the hash of the password of an account; `undefined` if the account is no resource. Nobody can try passwords
- * against it, because it does not show the salt. A key or a variable has no salt, so it does not count.
+ * Returns a fingerprint that changes with an account's password hash, or `undefined` if the account is not a resource.
+ * It does not reveal the salt, so passwords cannot be guessed against it. Keys and variables have no salt, so they do
+ * not affect it.
  */
 export type FindPasswordMark = (account: string) => Promise<string | undefined>;
 
-/** The id of the resource of a user name. */
+/** Returns the id of the `account` resource for a login name. */
 export function accountToId(login: string): string {
   const { tenant, account } = readLoginName(login);
   return `account/${toClusterName(tenant, account)}`;
 }
 
-/** Reads the hashes of passwords from stored accounts, as the kind `account` gets them. */
+/** Reads and caches the password hashes of stored `account` resources. */
 export class AccountHashes {
   readonly #clock: Clock;
   readonly #pause: () => Promise<void>;
@@ -32,7 +33,10 @@ export class AccountHashes {
     this.#pause = pause;
   }
 
-  /** Rejects with `invalid-options` for a new hash that would hold up the logins of others. One that is stored may stay. */
+  /**
+   * Rejects with `invalid-options` if a new hash is so costly to verify that it would delay other logins. A hash that
+   * is already stored is accepted.
+   */
   async refuseCostly(changed: readonly StoredResource[], known: ResourceSet): Promise<void> {
     for (const resource of changed.filter(({ id }) => kindOf(id) === 'account')) {
       const [hash, old] = [await this.#read(resource), known.get(resource.id)];
@@ -49,7 +53,7 @@ export class AccountHashes {
     };
   }
 
-  /** Empty if the account has none. */
+  /** Resolves with the account's password hash, or an empty string if it has none. */
   #read(resource: StoredResource): Promise<string> {
     const read = async (): Promise<string> => {
       await this.#pause();

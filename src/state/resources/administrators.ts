@@ -16,14 +16,17 @@ const { manage, roles, prefix } = accountFields.shape;
 const rightFields = fields({ manage, roles, prefix });
 type Rights = Resolved<typeof rightFields>;
 
-/** Knows the administrators: the accounts that can use a console and manage resources, and so can give every other right. */
+/**
+ * Prevents a change from locking out all administrators: the accounts that can use a console and manage resources, and
+ * so can grant every other permission.
+ */
 export class Administrators {
   readonly #clock: Clock;
   readonly #pause: () => Promise<void>;
   readonly #hasFixed: boolean;
   readonly #rights = new WeakMap<StoredResource, Rights>();
 
-  /** `fixed` has the accounts in the options of the node. */
+  /** `fixed` holds the accounts from the node's options. */
   constructor(clock: Clock, pause: () => Promise<void>, fixed: FixedAccess) {
     this.#clock = clock;
     this.#pause = pause;
@@ -32,7 +35,10 @@ export class Administrators {
     );
   }
 
-  /** Rejects with `conflict` if a change takes the right from its author, and leaves its tenant, or the operator, without an administrator. */
+  /**
+   * Rejects with `conflict` if a change revokes its author's administrator permission, and leaves the author's tenant,
+   * or the operator, without an administrator.
+   */
   async requireOne(author: string, before: ResourceSet, after: ResourceSet): Promise<void> {
     const own = accountToId(author);
     const tenant = tenantOf(own);

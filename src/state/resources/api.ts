@@ -9,18 +9,19 @@ export interface ResourceSource {
   /** The name that errors and the history show. */
   readonly file: string;
   readonly text: string;
-  /** The files that the text names with `!file`. */
+  /** The files that the YAML references with `!file`. */
   readonly files?: Readonly<Record<string, ResourceFile>>;
-  /** All its documents belong to this tenant, whatever they say, and select no nodes. */
+  /** Assigns all documents to this tenant, whatever they say. They cannot select nodes. */
   readonly tenant?: string | undefined;
   /**
-   * What resources must still have, by `kind/name`: the text as `get` and `diff` show it, or the `revision` of `get`, which also changes with a
-   * hidden secret. With an empty text the resource must not exist. Else the error is `conflict`.
+   * The expected current state of resources, by `kind/name`: the YAML as `get` and `diff` show it, or the `revision` of
+   * `get`, which also changes with a hidden secret. An empty string means that the resource must not exist. A mismatch
+   * fails with `conflict`.
    */
   readonly before?: Readonly<Record<string, string | number>> | undefined;
 }
 
-/** A mistake in a document. Lines and columns begin at 1. */
+/** An error in a document. Lines and columns begin at 1. */
 export interface ResourceFault {
   readonly file: string;
   readonly line: number;
@@ -28,31 +29,39 @@ export interface ResourceFault {
   readonly message: string;
 }
 
-/** Nodes by name, or the nodes that have all of these tags. No tags select every node. */
+/** Nodes by name, or the nodes that have all of these tags. An empty set of tags selects every node. */
 export type NodeSelection = { readonly names: readonly string[] } | { readonly tags: Readonly<Record<string, string>> };
 
-/** A document of the cluster. */
+/** A stored resource. */
 export interface ResourceInfo {
   /** `kind/name`. */
   readonly id: string;
-  /** The revision of its last change. */
+  /** The revision of the resource's last change. */
   readonly revision: number;
   readonly nodes: NodeSelection;
-  /** Its YAML, without keys and passwords. */
+  /** The resource's YAML, without keys and passwords. */
   readonly text: string;
 }
 
-/** What a commit does to one resource. */
+/** The effect of a commit on one resource. */
 export interface ResourceChange {
   readonly id: string;
   readonly action: 'created' | 'changed' | 'deleted';
-  /** The resources that do not fit it, each with the reason, such as the rules that read a property which a product no longer has. The history leaves it out. */
+  /**
+   * The resources that the change breaks, each with the reason, such as rules that read a property which a product no
+   * longer has. Omitted in the history.
+   */
   readonly breaks?: readonly string[];
-  /** The stored data that it discards, such as `readings older than 1d`. The history leaves it out. */
+  /** The stored data that the change discards, such as `readings older than 1d`. Omitted in the history. */
   readonly deletes?: readonly string[];
-  /** With `deletes`: until then a rollback brings the data back, unless a disk runs low. Absent if it is deleted at once. */
+  /**
+   * The time until which a rollback restores the data in `deletes`, unless a disk runs low. Absent if the data is
+   * deleted immediately.
+   */
   readonly undoUntilMs?: number;
-  /** With `undoUntilMs`, for a tenant: it cannot roll back, but applying the earlier limits has the same effect. */
+  /**
+   * Set with `undoUntilMs` for a tenant, which cannot roll back but can apply the earlier limits to the same effect.
+   */
   readonly undoBy?: 'apply';
 }
 
@@ -62,21 +71,24 @@ export interface ResourceDifference extends ResourceChange {
   readonly after: string;
 }
 
-/** The result of a command. Without changes nothing was committed, and the revision is the current one. */
+/** The result of a command. If there are no changes, nothing was committed, and the revision is the current one. */
 export interface ResourceCommit {
   readonly revision: number;
   readonly changes: readonly ResourceChange[];
   /** Nothing was committed, because it was a dry run. */
   readonly dryRun?: true;
-  /** Only of `apply`: up to 20 resources that are valid, but probably do not do what their author expects. */
+  /** Up to 20 resources that are valid, but probably do not do what their author expects. Only `apply` returns them. */
   readonly warnings?: readonly { readonly id: string; readonly message: string }[];
 }
 
-/** How a command commits. */
+/** Options of the commands that commit. */
 export interface CommitOptions {
   /** Returns the changes, and commits nothing. @defaultValue false */
   readonly dryRun?: boolean | undefined;
-  /** Deletes at once what the changed or given resources discard, or have discarded during the last day. @defaultValue false */
+  /**
+   * Immediately deletes the data that the changed or given resources discard, or have discarded during the last day. @defaultValue
+   * false
+   */
   readonly purge?: boolean | undefined;
 }
 
@@ -87,17 +99,20 @@ export interface ResourceRevision extends Omit<ResourceCommit, 'dryRun'> {
   readonly note: string;
 }
 
-/** One resource on one node. `unused`: the node does not have its kind, or does not watch this config. */
+/** The state of one resource on one node. `unused`: the node does not have its kind, or does not watch this config. */
 export interface ResourceState {
   readonly id: string;
   readonly state: 'starting' | 'ready' | 'failed' | 'unused';
-  /** The error, what it waits for, or a note about its last change. */
+  /** The error, what the resource is waiting for, or a note about its last change. */
   readonly reason?: string;
-  /** With `failed`: it runs, but something outside keeps it from its work. Its node and the resources that need it stay ready. */
+  /**
+   * Set with `failed` if the resource runs, but an external problem keeps it from working. Its node and the resources
+   * that need it stay ready.
+   */
   readonly running?: true;
 }
 
-/** What a node reports. `unused`: it has no registry, or is of an older release. */
+/** The status of one node. `unused`: it has no registry, or runs an older release. */
 export interface NodeReport {
   readonly node: string;
   readonly state: ResourceState['state'] | 'unreachable';
@@ -105,32 +120,42 @@ export interface NodeReport {
   readonly revision: number;
   readonly parts: readonly StartupPart[];
   readonly resources: readonly ResourceState[];
-  /** What has stopped, was lost or is at risk on this node. Absent if there is nothing. It does not change `state`. */
+  /**
+   * Warnings about what has stopped, was lost or is at risk on this node. Absent if there are none. They do not affect
+   * `state`.
+   */
   readonly concerns?: readonly RaisedConcern[];
-  /** What one failure can lose, as this node is set up. Absent if there is nothing, and in the answer to a wait for a commit. */
+  /**
+   * The single points of failure in this node's setup. Absent if there are none, and in the result of a wait for a
+   * commit.
+   */
   readonly weakPoints?: readonly WeakPoint[];
-  /** What waits at this node, for its 100 longest queues. Absent in the same cases. */
+  /** The lag of this node's 100 longest queues. Absent if there is none, and in the result of a wait for a commit. */
   readonly lags?: readonly Lag[];
-  /** What will fail unless a person acts, such as a certificate that expires next week. Absent in the same cases. */
+  /**
+   * Things that will fail unless a person acts, such as a certificate that expires next week. Absent if there are none,
+   * and in the result of a wait for a commit.
+   */
   readonly notices?: readonly Pick<Concern, 'subject' | 'message' | 'remedy'>[];
 }
 
 /**
- * Documents that change a running cluster. A string source is the path of a file or folder. Mistakes reject with `invalid-options`
- * before anything is written; its `details` are a list of `ResourceFault`.
+ * Documents that change a running cluster. A string source is the path of a file or directory. Invalid documents reject
+ * with `invalid-options` before anything is written; its `details` are a list of `ResourceFault`.
  */
 export interface Resources {
   /** Writes all documents as one commit. Other resources stay. */
   apply(sources: readonly (string | ResourceSource)[], options?: CommitOptions): Promise<ResourceCommit>;
-  /** Checks the documents and says what `apply` would change. */
+  /** Checks the documents and returns what `apply` would change. */
   diff(sources: readonly (string | ResourceSource)[]): Promise<readonly ResourceDifference[]>;
-  /** All resources, or those of `kind` or `kind/name`. Without a majority, the copy of this node answers. */
+  /** All resources, or those of `kind` or `kind/name`. Without a majority, they come from this node's local replica. */
   get(filter?: string): Promise<readonly ResourceInfo[]>;
-  /** The commits that are kept, the oldest first. */
+  /** The retained commits, oldest first. */
   history(filter?: string): Promise<readonly ResourceRevision[]>;
   /**
-   * Restores the resources of a revision by a new commit. Default: the revision before their last change. Rejects with `not-found`, and
-   * without a revision with `conflict` if that change is a tenant's, or a person's new password.
+   * Restores the resources of a revision with a new commit. Default: the revision before their last change. Rejects
+   * with `not-found`. Without a revision, it rejects with `conflict` if that change is a tenant's, or set a person's
+   * new password.
    */
   rollback(revision?: number, filter?: string, options?: CommitOptions): Promise<ResourceCommit>;
   /** Deletes resources, given as `kind/name`, in one commit. Rejects with `not-found`. */

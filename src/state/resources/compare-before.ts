@@ -5,8 +5,8 @@ import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';
 
 /**
- * Rejects with `conflict` unless the resources have the texts or revisions in `before` of the sources. Showing a text takes time, so it resolves with the same
- * check for the moment of the commit.
+ * Rejects with `conflict` unless the resources match the YAML or revisions in each source's `before`. Rendering YAML is
+ * asynchronous, so this resolves with a synchronous check to repeat at commit time.
  */
 export async function compareBefore(
   sources: readonly ResourceSource[],

@@ -5,15 +5,18 @@ import { findConfigFault } from './resource-checker.js';
 
 /** One call of `config.watch`. */
 export interface ConfigWatcher {
-  /** Throws if the schema refuses the value. */
+  /** Throws if the schema rejects the value. */
   readonly decode: (value: unknown) => unknown;
   apply(value: unknown): unknown;
 }
 
-/** Watchers, with the last version that each has taken. */
+/** Each watcher, with the last version that it applied successfully. */
 type Watchers = Map<ConfigWatcher, string | undefined>;
 
-/** The programs of one node that watch settings. Each watched name is a kind of its own, because it has its own schemas. */
+/**
+ * The `config.watch` subscriptions of one node. Each watched name is registered as its own kind, because it has its own
+ * schemas.
+ */
 export class ConfigWatchers {
   readonly #watchers = new Map<string, Watchers>();
   readonly #setKind: (id: string, kind: ResourceKind | undefined) => void;
@@ -26,7 +29,7 @@ export class ConfigWatchers {
     const id = `config/${name}`;
     const watchers: Watchers = this.#watchers.get(id) ?? new Map();
     this.#watchers.set(id, watchers.set(watcher, undefined));
-    // A new object makes the runner apply the document again.
+    // A new kind object makes the runner apply the document again.
     this.#setKind(id, this.#createKind(id));
     return () => {
       if (!watchers.delete(watcher)) return;
@@ -51,7 +54,7 @@ export class ConfigWatchers {
     };
   }
 
-  /** A watcher that throws does not keep the value from the others. */
+  /** Delivers the value to each watcher that has not applied it yet. If one throws, the others still get it. */
   async #deliver(id: string, document: ResourceDocument | undefined): Promise<void> {
     const watchers: Watchers = this.#watchers.get(id) ?? new Map();
     const version = document === undefined ? undefined : JSON.stringify([document.fields, document.texts]);

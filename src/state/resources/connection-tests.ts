@@ -6,18 +6,17 @@ import { openDocument } from './api/open-document.js';
 import type { CheckerDeps } from './resource-checker.js';
 import { isSelected, sourceOf, type StoredResource } from './stored-resource.js';
 
-/** What testing connections needs. */
 export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind' | 'others'> {
-  /** The nodes that have `testHere`. Older ones lack it. */
+  /** The nodes that support `testHere`. Older releases do not. */
   readonly ableNodes: () => readonly string[];
   /** Calls `testHere` on another node. */
   readonly askToTest: (node: string, resource: StoredResource) => Promise<readonly ConnectionTest[]>;
 }
 
-/** Of one request, and of one node at a time. Each may open 32 connections. */
+/** Limit on the documents in one request, and on concurrent tests on one node. Each test may open 32 connections. */
 const testsMax = 10;
 
-/** Tries the servers of documents that are not applied. */
+/** Tests the connections to the servers that documents name, without applying the documents. */
 export class ConnectionTests {
   readonly #deps: TestDeps;
   readonly #backlog = new Backlog('too many connections are being tested: try again when those are done');
@@ -26,7 +25,10 @@ export class ConnectionTests {
     this.#deps = deps;
   }
 
-  /** Each document is tested on a node that would run it, because only such a node may use its variables and files for it. */
+  /**
+   * Tests each document on a node that would run it, because only such a node may use its variables and files for the
+   * document.
+   */
   async test(drafts: readonly StoredResource[]): Promise<readonly ConnectionTest[]> {
     const { self, findKind, askToTest } = this.#deps;
     const tested = drafts.filter(({ id }) => findKind(id)?.test !== undefined);

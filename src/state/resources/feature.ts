@@ -19,7 +19,7 @@ export const resources: Feature<RunningResources, NodeResources, ResourcesHostOp
   api: (host) => new NodeResources(() => host.use(resources), host.startup),
   onRunning: (host) => {
     host.api(registry).whenPresent(() => host.api(resources).start());
-    // The voters may be away. The stored copy runs until they are back.
+    // The voters may be down. Run the locally stored resources until they are back.
     if ((host.storage?.state.table('resources').size ?? 0) > 0) host.api(resources).start();
   },
 });

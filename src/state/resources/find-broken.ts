@@ -10,10 +10,13 @@ import { kindOf, type ResourceSet, sourceOf, type StoredResource, tenantOf } fro
 
 type Deps = Pick<CheckerDeps, 'clock' | 'logger' | 'findKind' | 'kindNames'>;
 
-/** More would bury the change itself. `status` names all. */
+/**
+ * Limit on the broken resources or warnings reported. More would bury the change itself, and `status` lists all
+ * failures.
+ */
 const brokenMax = 20;
 
-/** Gives each change the resources that do not fit it. `next` are the resources after all changes. */
+/** Adds to each change the dependent resources that it breaks. `next` is the set of resources after all changes. */
 export async function withBroken<Change extends ResourceChange>(
   deps: Deps,
   changes: readonly Change[],
@@ -26,7 +29,7 @@ export async function withBroken<Change extends ResourceChange>(
     try {
       if (changed !== undefined) await findBroken(deps, changed, next, breaks);
     } catch (error) {
-      // The change is valid, and may be committed already.
+      // Only log the error: the change is valid, and may already be committed.
       deps.logger.warn('the resources that depend on a change were not checked', { resource: change.id, error });
     }
     result.push(breaks.length === 0 ? change : { ...change, breaks });
@@ -34,7 +37,10 @@ export async function withBroken<Change extends ResourceChange>(
   return result;
 }
 
-/** Only resources of the same tenant are named, so the texts have its own names. */
+/**
+ * Appends the dependents that `changed` breaks to `breaks`. They all belong to its tenant, so the messages use
+ * tenant-local names.
+ */
 async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet, breaks: string[]): Promise<void> {
   const { clock } = deps;
   const pause = createYield(clock);
@@ -58,7 +64,10 @@ async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet
 
 type Warning = NonNullable<ResourceCommit['warnings']>[number];
 
-/** The warnings about the documents of an `apply`, also unchanged ones, and about the stored resources that name them. */
+/**
+ * Returns warnings about the documents of an `apply`, including unchanged ones, and about the stored resources that
+ * refer to them.
+ */
 export async function findWarnings(
   deps: Deps,
   given: readonly StoredResource[],
@@ -76,13 +85,13 @@ export async function findWarnings(
       for await (const warning of found) if (warnings.push(warning) === brokenMax) return warnings;
     }
   } catch (error) {
-    // The change is committed already.
+    // Only log the error: the change is already committed.
     deps.logger.warn('the applied resources were not checked for warnings', { error });
   }
   return warnings;
 }
 
-/** `resources` are those of one tenant. */
+/** Yields the warnings for one kind. `resources` must all belong to one tenant. */
 async function* review(
   deps: Deps,
   kind: string,
@@ -109,7 +118,7 @@ async function* review(
   }
 }
 
-/** Parses a stored resource with pauses. */
+/** Parses a stored resource, yielding to the event loop, and passes the document to `use`. */
 export function withDocument<T>(
   { clock }: Deps,
   resource: StoredResource,

@@ -7,9 +7,11 @@ import type { CheckerDeps } from './resource-checker.js';
 import type { ResourceLog } from './resource-log.js';
 import { type ResourceSet, type StoredResource, tenantOf } from './stored-resource.js';
 
-/** What finding losses needs. */
 export interface LossDeps extends CheckerDeps {
-  /** False while a node of an earlier release would delete its part at once, and while the disk is low. */
+  /**
+   * Whether all nodes honor grace periods. False while a node of an earlier release would delete its data immediately,
+   * and while the disk is low.
+   */
   readonly allKeepGraces: () => boolean;
 }
 
@@ -18,11 +20,11 @@ interface Planned<Change> {
   readonly log: ResourceLog;
   readonly next: ResourceSet;
   readonly changes: readonly Change[];
-  /** Only for a purge: the resources that the command was given, also unchanged and deleted ones. */
+  /** Set only for a purge: the ids that the command was given, including unchanged and deleted ones. */
   readonly purged?: readonly string[] | undefined;
 }
 
-/** Gives each change the stored data that it deletes, and returns the grace periods for its commit. */
+/** Adds to each change the stored data that it deletes, and returns the grace periods to store with the commit. */
 export async function findLosses<Change extends ResourceChange>(
   deps: LossDeps,
   { log, next, changes, purged }: Planned<Change>,
@@ -52,7 +54,10 @@ export async function findLosses<Change extends ResourceChange>(
   return { changes: described, graces: [...graces.values()] };
 }
 
-/** True if the change raises a limit. It must not purge, because a store would delete by the lower limit until it has the new one. */
+/**
+ * Whether the change raises a limit. Such a change must not purge, because a store would delete by the lower limit
+ * until it has the new one.
+ */
 async function mayRestore(
   deps: LossDeps,
   before: StoredResource | undefined,
@@ -68,7 +73,7 @@ function hasRoles(id: string): boolean {
   return /^(?:rule|receiver)\//.test(id);
 }
 
-/** The changes for people. They name each purge, also that of an unchanged resource. */
+/** Returns the changes as shown to the user, including every purge, even that of an unchanged resource. */
 export function withPurges(changes: readonly ResourceChange[], graces: readonly Grace[]): readonly ResourceChange[] {
   const changed = new Set(changes.map(({ id }) => id));
   const deletes = ['what it has given up during the last day'];
@@ -79,13 +84,16 @@ export function withPurges(changes: readonly ResourceChange[], graces: readonly 
   ];
 }
 
-/** A tenant's rules keep nothing beyond its quota. */
+/**
+ * The loss to assume if two versions cannot be compared. A tenant's rules and receivers get no grace period, so that
+ * they retain nothing beyond its quota.
+ */
 function toUnknownLoss(id: string): DataLoss {
   const texts = ['possibly some of its data, because this node cannot compare the two versions'];
   return hasRoles(id) && tenantOf(id) !== undefined ? { texts } : { texts, limits: {} };
 }
 
-/** True while the nodes keep data that this resource has given up. */
+/** Whether the nodes still retain data that this resource has discarded. */
 export function isInGrace(log: ResourceLog, id: string, nowMs: number): boolean {
   return log.graces.get(id)?.some(({ limits, untilMs }) => limits !== undefined && untilMs > nowMs) === true;
 }
@@ -98,7 +106,7 @@ async function findLoss(
 ): Promise<DataLoss> {
   const [kind, none] = [deps.findKind(id), { texts: [] }];
   const isCreated = action === 'created';
-  // Only these kinds can have data before their first document, and parsing thousands of new documents again takes long.
+  // Only these kinds can have data before their first document, and reparsing thousands of new documents is slow.
   const isNew = before === undefined && !/^(?:stream|history|bridge)\//.test(id);
   if (kind?.findLoss === undefined || isNew || (!isCreated && before?.digest === after?.digest)) return none;
   const open = async (one: StoredResource | undefined): Promise<ResourceDocument | undefined> =>
@@ -106,7 +114,7 @@ async function findLoss(
   try {
     return (await kind.findLoss({ isCreated, before: await open(before), after: await open(after) })) ?? none;
   } catch (error) {
-    // A document that this node cannot read must stay replaceable. In doubt, all its data is kept.
+    // A document that this node cannot read must remain replaceable, so assume the worst and retain all its data.
     deps.logger.info('two versions of a resource could not be compared', { resource: id, error });
     return toUnknownLoss(id);
   }

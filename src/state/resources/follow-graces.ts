@@ -10,11 +10,14 @@ import { tenantOf } from './stored-resource.js';
 
 const lookMs = 10_000;
 
-/** Tells the stores of this node about the resources, and deletes what rules and receivers have left when their grace periods end. */
+/**
+ * Makes the resources and their grace periods available to this node's stores. It also deletes the data of deleted
+ * rules and receivers when their grace periods end.
+ */
 export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   const { clock, logger } = host.parts;
   const owners = dataOwnersOf(host);
-  /** The last complete sweep has found no grace period, so nothing is left. */
+  /** Whether the last complete sweep ran with no grace period active, so that nothing is left to delete. */
   let isClean = false;
   let [isSweeping, hasWarned] = [false, false];
   const look = async (): Promise<void> => {

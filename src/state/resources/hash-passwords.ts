@@ -19,13 +19,13 @@ import { idOf } from './restore-hidden.js';
 export interface PasswordChange {
   readonly account: string;
   readonly password: string;
-  /** Who changes it, for the history. */
+  /** The user who makes the change, as shown in the history. */
   readonly by: string;
 }
 
 /**
- * Puts a hash in place of the password of each account. Applying a file again changes nothing: an unchanged password keeps its hash, and one that
- * the owner of the account has replaced stays replaced.
+ * Replaces the password of each account with its hash. Applying the same file again changes nothing: an unchanged
+ * password keeps its hash, and a password that the account's owner has replaced stays replaced.
  */
 export async function hashPasswords(
   source: ResourceSource,
@@ -48,7 +48,7 @@ export async function hashPasswords(
     }
     const pair = findPair(document, 'password');
     const password = pair && readPassword(document, pair, source);
-    // The check of the kind reports a short one.
+    // Leave a short password for the kind's check to report.
     if (pair === undefined || password === undefined || password.length < passwordLengthMin) continue;
     const old = findHash(known, id);
     parts.push(toPart(document, pair, await toHash(password, old, passwords, source.tenant)));
@@ -56,7 +56,10 @@ export async function hashPasswords(
   return parts.length === 0 ? source : { ...source, text: replaceRanges(parsed, parts) };
 }
 
-/** The YAML of a stored account with the hash of a password that its owner has chosen. */
+/**
+ * Returns the YAML of a stored account with the hash of a password that its owner has chosen, and a record of which
+ * password that replaces.
+ */
 export async function choosePassword(
   stored: StoredResource,
   hash: string,
@@ -70,8 +73,8 @@ export async function choosePassword(
 }
 
 /**
- * The documents that have kept the password of their owner, with the note of that. `seen` is what `hashPasswords` knew. Throws `conflict` if an owner
- * has chosen a password since then.
+ * Returns the documents that retain an owner's chosen password, with `chosenPassword` carried over. `seen` is the set
+ * that `hashPasswords` used. Throws `conflict` if an owner has chosen a password since then.
  */
 export function keepChosenPasswords(
   given: readonly StoredResource[],
@@ -89,6 +92,7 @@ export function keepChosenPasswords(
   });
 }
 
+/** Whether `given` is the password that the owner's chosen one has replaced. */
 async function isReplaced(
   given: string | undefined,
   { replaces }: ChosenPassword,
@@ -99,7 +103,10 @@ async function isReplaced(
   return passwords.check(replaces, textToBytes(given), tenant);
 }
 
-/** Without a password, the key was the password, and must stop working. */
+/**
+ * Returns the edits that set a chosen password. If the account had only a key, that served as its password, so it is
+ * replaced.
+ */
 function toChosenParts(document: YamlDocument, hash: string): (readonly [Range, string])[] {
   const duty = findPair(document, 'mustchangepassword');
   return [
@@ -112,13 +119,16 @@ function findLogin(document: YamlDocument): Pair | undefined {
   return findPair(document, 'password') ?? findPair(document, 'key');
 }
 
-/** The password or else the key. For a variable it is the placeholder, because this node need not have the value. */
+/**
+ * Returns the password, or else the key. For a variable it returns the placeholder, because this node may not have the
+ * value.
+ */
 function readLogin(document: YamlDocument, source: Pick<ResourceSource, 'files'>): string | undefined {
   const pair = findLogin(document);
   return pair && (readPassword(document, pair, source) ?? findScalar(document, pair)?.source);
 }
 
-/** The password that the text of a field gives; `undefined` if it names a variable. */
+/** Returns the literal password in a field's value, or `undefined` if the value refers to a variable. */
 export function findLiteral(text: string): string | undefined {
   return text.split('$${').every(isPlainSecret) ? text.replaceAll('$${', () => '${') : undefined;
 }
@@ -166,7 +176,7 @@ function toPart(document: YamlDocument, pair: Pair, hash: string): readonly [Ran
   return [rangeOfPair(document, pair), `password: '${hash}'`];
 }
 
-/** The whole pair is replaced, so that a tag or an anchor of the value goes with it. */
+/** Returns the range of a whole key-value pair, so that a replacement also removes any tag or anchor of the value. */
 function rangeOfPair({ text }: YamlDocument, { key, value }: Pair): Range {
   const [start] = rangeOf(isNode(key) ? key : {}, text);
   const [, end] = rangeOf(isNode(value) ? value : {}, text);

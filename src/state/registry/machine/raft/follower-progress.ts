@@ -9,6 +9,7 @@ export class FollowerProgress {
   next: number;
   /** The latest round to which the follower has responded. */
   round = 0;
+  /** When the follower last responded, or when the leader began to track it. */
   heardAt: MonotonicMs;
   /**
    * How the leader replicates to this follower:

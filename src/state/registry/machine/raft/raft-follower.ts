@@ -4,29 +4,33 @@ import type { RaftEntry } from './raft-entry.js';
 import type { RaftJournal } from './raft-journal.js';
 import type { AppendAnswer, AppendRequest, RaftMessage, SnapshotPart } from './raft-message.js';
 
-/** What a follower uses of its voter. */
+/** The parts of its `RaftMachine` that a follower uses. */
 export interface FollowerContext {
   readonly term: number;
   readonly journal: RaftJournal;
   /** Sends a message to the leader. */
   readonly send: (message: RaftMessage) => void;
-  /** A whole snapshot of the leader replaces state and log. */
+  /** Replaces the state and the log with a complete snapshot from the leader. */
   readonly install: (snapshot: RaftSnapshot) => void;
 }
 
-/** What a voter does while it follows one leader: takes its entries and snapshots, and acknowledges what is stored. */
+/**
+ * The follower role, for one leader in one term. It accepts the leader's entries and snapshots, and acknowledges them
+ * once they are synced.
+ */
 export class RaftFollower {
   readonly #context: FollowerContext;
   readonly #receiver = new SnapshotReceiver();
-  /** The last entry that is known to be equal to the leader's; -1 before anything was compared. */
+  /** Highest index that is known to match the leader's log, or -1 before the first match. */
   #matched = -1;
+  /** The highest round received from the leader. Acknowledgements echo it. */
   #round = 0;
 
   constructor(context: FollowerContext) {
     this.#context = context;
   }
 
-  /** Returns false for a message that no correct leader sends. */
+  /** Handles AppendEntries. Returns false for a message that no correct leader sends. */
   onAppend(request: AppendRequest): boolean {
     const { previousIndex, previousTerm, round, commit, entries } = request;
     const { journal } = this.#context;
@@ -40,12 +44,12 @@ export class RaftFollower {
     if (!this.#take(request)) return false;
     this.#matched = Math.max(this.#matched, previousIndex + entries.length);
     journal.commitTo(Math.min(commit, this.#matched));
-    // New entries are acknowledged when they are stored. A heartbeat never waits for the disk.
+    // New entries are acknowledged once they are synced. A heartbeat never waits for the disk.
     if (entries.length === 0 || journal.stored >= this.#matched) this.acknowledge();
     return true;
   }
 
-  /** Tells the leader what is stored here and equal to its log. */
+  /** Reports to the leader the highest index that is both synced here and matches its log. */
   acknowledge(): void {
     if (this.#matched < 0) return;
     const index = Math.min(this.#context.journal.stored, this.#matched);
@@ -57,7 +61,7 @@ export class RaftFollower {
     const { journal, term, send, install } = this.#context;
     this.#round = Math.max(this.#round, round);
     if (lastIndex <= journal.commit || journal.log.termAt(lastIndex) === lastTerm) {
-      // Everything that it contains is here. What follows it may have been acknowledged and must stay.
+      // The log already covers the snapshot. Later entries may have been acknowledged, so they must stay.
       this.#matched = Math.max(this.#matched, lastIndex);
       journal.commitTo(lastIndex);
       this.acknowledge();
@@ -78,7 +82,10 @@ export class RaftFollower {
     send({ kind: 'append-answer', term, ...answer });
   }
 
-  /** Appends what is new. Entries are cut only where the leader has another one. Returns false if that would cut a committed one, or one of this leader. */
+  /**
+   * Appends the new entries, and truncates the log only at a conflict. Returns false if that would remove a committed
+   * entry, or one that is known to match this leader's log.
+   */
   #take({ previousIndex, entries }: AppendRequest): boolean {
     const { journal } = this.#context;
     const { log } = journal;
@@ -95,7 +102,7 @@ export class RaftFollower {
     return true;
   }
 
-  /** The last entry that may be equal to the leader's: it skips the term that differs. */
+  /** Returns the last index that may match the leader's log, skipping the whole conflicting term. */
   #findHint(previousIndex: number): number {
     const { log, commit } = this.#context.journal;
     if (previousIndex > log.last) return log.last;
@@ -106,22 +113,22 @@ export class RaftFollower {
   }
 }
 
-/** Largest snapshot that a voter accepts. */
+/** Maximum size of a snapshot that a voter accepts. */
 const snapshotBytesMax = 0x1000_0000;
 
-/** Puts the parts of a snapshot together. */
+/** Reassembles a snapshot from its chunks. */
 class SnapshotReceiver {
   #index = 0;
   #term = 0;
   #bytes: Uint8Array[] = [];
   #received = 0;
 
-  /** Where the next part begins. */
+  /** Byte offset of the next expected chunk. */
   get offset(): number {
     return this.#received;
   }
 
-  /** Takes a part. Returns the data when it is complete. A part that does not follow is ignored, and `offset` says what is wanted. */
+  /** Adds a chunk, and returns the data once it is complete. An out-of-order chunk is ignored. */
   take(part: SnapshotPart): Uint8Array | undefined {
     const isOther = part.lastIndex !== this.#index || part.term !== this.#term;
     if (isOther || part.offset === 0) this.#restart(part);

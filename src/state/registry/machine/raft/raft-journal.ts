@@ -3,11 +3,11 @@ import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import { entryBytes, RaftLog } from './raft-log.js';
 
-/** The log of one voter: what it contains, how much of it is on the disk, and how much is committed. */
+/** A voter's log, together with how much of it is synced and how much is committed. */
 export class RaftJournal {
   readonly log: RaftLog;
   readonly #effects: RaftEffects;
-  /** The last entry of each write that has not ended. */
+  /** The last index of each pending write, oldest first. */
   readonly #writes: number[] = [];
   #stored: number;
   #commit: number;
@@ -21,22 +21,22 @@ export class RaftJournal {
     this.#waitingBytes = this.log.bytes;
   }
 
-  /** The last entry that is on the disk. */
+  /** Index of the last synced entry. */
   get stored(): number {
     return this.#stored;
   }
 
-  /** The last committed entry that this voter knows. */
+  /** The highest index that this voter knows to be committed. */
   get commit(): number {
     return this.#commit;
   }
 
-  /** Bytes of the entries behind the last committed one. */
+  /** Size of the uncommitted entries. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** Appends entries and stores them. */
+  /** Appends entries, and starts writing them to disk. */
   write(entries: readonly RaftEntry[]): void {
     const from = this.log.last + 1;
     for (const entry of entries) {
@@ -47,13 +47,13 @@ export class RaftJournal {
     this.#effects.write(from, entries);
   }
 
-  /** The oldest write, or snapshot, is on the disk. */
+  /** Records that the oldest pending write or snapshot is synced. */
   written(): void {
     this.#stored = Math.max(this.#stored, this.#writes.shift() ?? 0);
     invariant(this.#stored <= this.log.last, 'that only entries of the log count as stored');
   }
 
-  /** Takes back the entries from an index on. The next write removes them from the disk. */
+  /** Truncates the log at `from`. The next write also removes those entries from the disk. */
   cut(from: number): void {
     invariant(from > this.#commit, 'no cut of a committed entry');
     const { bytes } = this.log;
@@ -75,7 +75,7 @@ export class RaftJournal {
     }
   }
 
-  /** Begins again behind a snapshot of the leader. */
+  /** Replaces the whole log with a snapshot from the leader. */
   install(snapshot: RaftSnapshot): void {
     invariant(snapshot.index > this.#commit, 'a snapshot that takes no commit back');
     this.log.restart(snapshot);

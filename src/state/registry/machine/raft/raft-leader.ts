@@ -7,7 +7,7 @@ import type { RaftJournal } from './raft-journal.js';
 import type { RaftLog } from './raft-log.js';
 import type { AppendAnswer, SnapshotAnswer } from './raft-message.js';
 
-/** What the leader uses of its voter. */
+/** The parts of its `RaftMachine` that a leader uses. */
 export interface LeaderContext {
   readonly self: string;
   readonly term: number;
@@ -17,26 +17,47 @@ export interface LeaderContext {
   readonly journal: RaftJournal;
   readonly snapshot: RaftSnapshot | undefined;
   send(to: string, message: Parameters<RaftEffects['send']>[1]): void;
-  /** Appends an entry of this term and stores it. */
+  /** Appends an entry of this term, starts writing it, and returns its index. */
   append(kind: 'command' | 'empty' | 'voters', data: Uint8Array): number;
   stepDown(now: MonotonicMs): void;
 }
 
-/** Why a change of the voters was not begun. `busy`: another one is not committed yet. */
+/**
+ * Why a membership change was refused. `busy`: another change or a transfer is in progress, or the leader has not yet
+ * committed in its term.
+ */
 export type VoterChangeRefusal = 'not-leader' | 'busy' | 'known' | 'unknown' | 'last' | 'full';
 
-/** What a voter does while it leads: copies its log, finds out what is committed, confirms reads, and changes who votes. */
+/**
+ * The leader role, for one term. `RaftMachine` creates it on winning an election, and discards it on stepping down. It
+ * replicates the log, advances the commit index, confirms reads, changes the voters and transfers leadership. Each
+ * follower has a `FollowerProgress`.
+ *
+ * Every heartbeat starts a new round, whose number the followers echo. The leader steps down if no majority has
+ * responded for an election timeout.
+ *
+ * Invariants:
+ * - An entry is committed only when a majority has synced it. The leader's own disk counts like any other.
+ * - Only entries of this term are committed directly, so the term begins with an empty entry.
+ * - A read waits for that first commit, and for a majority to respond to a round that began after the read.
+ * - At most one membership change is uncommitted, and a new voter catches up before it is added.
+ */
 export class RaftLeader {
   readonly #context: LeaderContext;
+  /** Progress of every other voter and of `#newcomer`, by id. */
   readonly #peers = new Map<string, FollowerProgress>();
-  /** The first entry of this leadership. Nothing is known to be committed before it is. */
+  /** Index of this term's empty entry. Until it is committed, the leader's commit index may be out of date. */
   readonly #firstIndex: number;
   #heartbeatAt: MonotonicMs;
+  /** When to check next that a majority still responds. */
   #quorumAt: MonotonicMs;
+  /** Number of the latest heartbeat round. */
   #round = 0;
+  /** Pending reads, each with the round that a majority must confirm. */
   #reads: { readonly id: number; readonly round: number }[] = [];
-  /** A voter that gets the log before it may vote. */
+  /** A node that receives the log before it becomes a voter (a learner), and when the attempt is abandoned. */
   #newcomer: { readonly voter: Voter; readonly untilMs: MonotonicMs } | undefined;
+  /** The target of a leadership transfer in progress, and when the transfer is abandoned. */
   #transfer: { readonly to: string; readonly untilMs: MonotonicMs } | undefined;
 
   constructor(context: LeaderContext, emptyEntry: Uint8Array, now: MonotonicMs) {
@@ -47,12 +68,12 @@ export class RaftLeader {
     this.#refreshPeers(now);
   }
 
-  /** When `tick` has something to do. */
+  /** When `tick` next has work to do. */
   get wakeAt(): MonotonicMs {
     return this.#heartbeatAt < this.#quorumAt ? this.#heartbeatAt : this.#quorumAt;
   }
 
-  /** This leadership has committed an entry: it knows everything that is committed. */
+  /** Whether an entry of this term is committed, so that the commit index covers all earlier terms. */
   get isReady(): boolean {
     return this.#context.journal.commit >= this.#firstIndex;
   }
@@ -61,7 +82,7 @@ export class RaftLeader {
     return this.#transfer !== undefined;
   }
 
-  /** The last entry that each other voter has stored. */
+  /** The match index and last response time of each follower, by id. */
   get progress(): ReadonlyMap<string, { readonly match: number; readonly heardAt: MonotonicMs }> {
     return this.#peers;
   }
@@ -79,19 +100,19 @@ export class RaftLeader {
     if (now >= this.#heartbeatAt) this.#beat(now);
   }
 
-  /** Makes the heartbeat due now, and the check of the quorum too if it is near. */
+  /** Makes the heartbeat due now, and the quorum check too if it is due soon. */
   hasten(now: MonotonicMs): void {
     this.#heartbeatAt = now;
     if (this.#quorumAt - now < this.#context.rules.heartbeatMs / 2) this.#quorumAt = now;
   }
 
-  /** After a pause of this process, what others sent meanwhile is read before the quorum is judged. */
+  /** Postpones the quorum check after this process was stalled, so that queued responses are read first. */
   grant(now: MonotonicMs): void {
     const later = after(now, this.#context.rules.heartbeatMs);
     if (this.#quorumAt < later) this.#quorumAt = later;
   }
 
-  /** Sends what was appended or asked since the last call. The driver calls it once for all work of a turn. */
+  /** Sends new entries, and starts a round for new reads. The driver calls it once per event-loop turn. */
   flush(now: MonotonicMs): void {
     const wantsRound = this.#reads.some(({ round }) => round > this.#round);
     if (wantsRound && this.#confirmedRound() >= this.#round) this.#beat(now);
@@ -102,7 +123,7 @@ export class RaftLeader {
     this.#reads.push({ id, round: this.#round + 1 });
   }
 
-  /** Hands the leadership to the voter that has most of the log. Returns false if there is no other voter. */
+  /** Starts a leadership transfer to the most up-to-date voter. Returns false if there is no other voter. */
   transfer(now: MonotonicMs): boolean {
     const voters = this.#context.log.voters.flatMap(({ id }) => this.#peers.get(id) ?? []);
     const best = voters.toSorted((left, right) => right.match - left.match || right.round - left.round)[0];
@@ -112,7 +133,10 @@ export class RaftLeader {
     return true;
   }
 
-  /** In a full list, a voter with the address of a listed one gets the log, and then waits until a voter is removed. */
+  /**
+   * Starts replicating to a new voter, which is added once it has caught up. If the list is full, only a replacement
+   * for a listed address is accepted, and it waits until a voter is removed.
+   */
   addVoter(voter: Voter, now: MonotonicMs): VoterChangeRefusal | undefined {
     const { voters } = this.#context.log;
     if (voters.some(({ id }) => id === voter.id)) return 'known';
@@ -150,13 +174,16 @@ export class RaftLeader {
   onSnapshotAnswer(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
     const peer = this.#hear(from, answer.round, now);
     if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex) return;
-    // If the answer to a later heartbeat still asks for the same part, that part was lost.
+    // Resend the same chunk only if the response is to a later round, which shows that the chunk was lost.
     if (answer.offset === peer.offset && answer.round <= peer.partRound) return;
     peer.offset = answer.offset;
     this.#sendSnapshotPart(peer);
   }
 
-  /** Commits what a majority has stored. Entries of earlier terms are committed only by one of this term behind them. */
+  /**
+   * Commits what a majority has synced. Entries of earlier terms are committed only indirectly, by a later entry of
+   * this term.
+   */
   advance(): void {
     const { log, term, journal } = this.#context;
     const index = this.#majority((peer) => peer.match, journal.stored);
@@ -213,7 +240,7 @@ export class RaftLeader {
     return peer;
   }
 
-  /** When a majority last answered. */
+  /** The latest time by which a majority had responded. */
   majorityHeardAt(now: MonotonicMs): number {
     return this.#majority((peer) => peer.heardAt, now);
   }
@@ -238,7 +265,10 @@ export class RaftLeader {
     while (peer.next <= log.last && peer.canSend(rules.messagesMax)) this.#sendEntries(peer, rules.messageBytes);
   }
 
-  /** Sends entries from `next` on; with 0 bytes a heartbeat, which finds out whether earlier messages were lost. */
+  /**
+   * Sends entries from `peer.next` on. If `bytesMax` is 0 it sends a heartbeat, which also reveals whether earlier
+   * messages were lost.
+   */
   #sendEntries(peer: FollowerProgress, bytesMax: number): void {
     const { log, term, journal } = this.#context;
     const { commit } = journal;
@@ -267,7 +297,10 @@ export class RaftLeader {
     this.#sendSnapshotPart(peer);
   }
 
-  /** A heartbeat is the empty part at the end: the voter answers with the part that it needs. Repeated parts would pile up on a slow network. */
+  /**
+   * Sends the next snapshot chunk, or as a heartbeat an empty chunk at the end, to which the follower responds with the
+   * offset that it needs. Resending real chunks would pile them up on a slow network.
+   */
   #sendSnapshotPart(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
     const { snapshot, term, rules } = this.#context;
     if (snapshot === undefined) return;
@@ -283,7 +316,10 @@ export class RaftLeader {
     this.#context.send(peer.id, { kind: 'snapshot', term, ...shared, bytes });
   }
 
-  /** One change at a time, and only by a leader that has committed something: otherwise two majorities could decide apart from each other. */
+  /**
+   * Whether a membership change may begin: only one at a time, and only after a commit in this term. Otherwise two
+   * disjoint majorities could exist.
+   */
   #mayChange(): boolean {
     const { log, journal } = this.#context;
     return this.isReady && log.votersIndex <= journal.commit && this.#transfer === undefined;
@@ -330,5 +366,5 @@ export class RaftLeader {
   }
 }
 
-/** Time that a new voter has to receive the log. */
+/** How long a new voter may take to catch up. */
 const newcomerMs = 60_000;

@@ -1,24 +1,27 @@
 import { invariant, must } from '../../../../base/assert.js';
 import { findVoters, type RaftEntry, type Voter } from './raft-entry.js';
 
-/** Where a log begins: the last entry that a snapshot contains, and the voters at that place. */
+/** The start of a log: the last entry that a snapshot covers, and the voters at that index. */
 export interface LogStart {
   readonly index: number;
   readonly term: number;
   readonly voters: readonly Voter[];
 }
 
-/** Who votes from an entry on. */
+/** A voter list, and the index from which it applies. */
 interface VoterSet {
   readonly index: number;
   readonly voters: readonly Voter[];
 }
 
-/** The entries behind the last snapshot, in memory, and the voters that they name. */
+/** The in-memory entries after the last compaction, and the voter lists that they define. */
 export class RaftLog {
   #start: LogStart;
   #entries: RaftEntry[] = [];
-  /** In order. The last one is in force, committed or not; it goes when its entry is cut. */
+  /**
+   * The voter lists in log order. The last one is in effect even if uncommitted, and is dropped if its entry is
+   * truncated.
+   */
   #sets: VoterSet[];
   #bytes = 0;
 
@@ -28,7 +31,7 @@ export class RaftLog {
     for (const entry of entries) this.append(entry);
   }
 
-  /** Index of the last entry that is only in the snapshot. */
+  /** Index of the last compacted entry. */
   get start(): number {
     return this.#start.index;
   }
@@ -41,22 +44,22 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#start.term;
   }
 
-  /** Bytes of the entries' data. */
+  /** Total size of the entries, as counted by `entryBytes`. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Who votes now. */
+  /** The current voters. */
   get voters(): readonly Voter[] {
     return must(this.#sets.at(-1), 'voters').voters;
   }
 
-  /** The entry that named the voters of now. */
+  /** Index from which the current voter list applies. */
   get votersIndex(): number {
     return must(this.#sets.at(-1), 'voters').index;
   }
 
-  /** Who voted at an entry: never a set that was named later. */
+  /** Returns the voters that were in effect at `index`. */
   votersAt(index: number): readonly Voter[] {
     return must(
       this.#sets.findLast((set) => set.index <= index),
@@ -64,7 +67,7 @@ export class RaftLog {
     ).voters;
   }
 
-  /** Says whether a voter is in a set that no committed one has replaced. */
+  /** Whether `id` is in any voter list that a committed one has not yet replaced. */
   mayStillVote(id: string, commit: number): boolean {
     return this.#sets.some(({ voters }, place) => {
       const isReplaced = (this.#sets[place + 1]?.index ?? Number.POSITIVE_INFINITY) <= commit;
@@ -72,7 +75,7 @@ export class RaftLog {
     });
   }
 
-  /** The term of an entry; `undefined` where the log has none. */
+  /** Returns the term of an entry, or `undefined` if the index is outside the log. */
   termAt(index: number): number | undefined {
     if (index === this.#start.index) return this.#start.term;
     return this.#entries[index - this.#start.index - 1]?.term;
@@ -82,7 +85,7 @@ export class RaftLog {
     return must(this.#entries[index - this.#start.index - 1], 'an entry of the log');
   }
 
-  /** Entries from an index on, at least one if there is any, up to a number of bytes. */
+  /** Returns entries from `from` on, up to `bytesMax`, but at least one if there is any. */
   slice(from: number, bytesMax: number): readonly RaftEntry[] {
     const begin = from - this.#start.index - 1;
     let end = begin;
@@ -102,7 +105,7 @@ export class RaftLog {
     return this.last;
   }
 
-  /** Takes back the entries from an index on, and the voters that they named. */
+  /** Removes the entries from `from` on, and any voter lists that they define. */
   cut(from: number): void {
     invariant(from > this.#start.index, 'a cut behind the snapshot');
     const removed = this.#entries.splice(from - this.#start.index - 1);
@@ -110,7 +113,7 @@ export class RaftLog {
     this.#sets = this.#sets.filter((set) => set.index < from);
   }
 
-  /** Forgets the entries up to an index: a snapshot contains them. */
+  /** Drops the entries up to `index`, which a snapshot covers. */
   forget(index: number): void {
     if (index <= this.#start.index) return;
     const start = { index, term: must(this.termAt(index), 'a term'), voters: this.votersAt(index) };
@@ -120,7 +123,7 @@ export class RaftLog {
     this.#start = start;
   }
 
-  /** Begins again behind a snapshot of the leader. Nothing of before counts any more, its voters included. */
+  /** Discards all entries and voter lists, and restarts after a snapshot from the leader. */
   restart(start: LogStart): void {
     this.#start = start;
     this.#entries = [];
@@ -129,7 +132,7 @@ export class RaftLog {
   }
 }
 
-/** What an entry counts against the limits of bytes. */
+/** The size with which an entry counts towards byte limits. */
 export function entryBytes(entry: RaftEntry | undefined): number {
   return (entry?.data.length ?? 0) + 16;
 }

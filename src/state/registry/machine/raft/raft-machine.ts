@@ -11,18 +11,17 @@ import { RaftLeader, type VoterChangeRefusal } from './raft-leader.js';
 import type { RaftLog } from './raft-log.js';
 import type { CampaignRequest, RaftMessage, VoteAnswer, VoteRequest } from './raft-message.js';
 
-/** What a voter does now. A `pre-candidate` asks whether an election would succeed, and disturbs nobody. */
+/** The role of a voter. A `pre-candidate` checks whether it could win an election, without changing any term. */
 export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** What a voter has on its disk when it starts. */
+/** The persistent state with which a voter starts. */
 export interface RaftStart {
   readonly vote: StoredVote;
   readonly snapshot: RaftSnapshot | undefined;
-  /** The entries behind the snapshot. */
+  /** The entries after the snapshot. */
   readonly entries: readonly RaftEntry[];
 }
 
-/** What a `RaftMachine` needs. */
 export interface RaftDeps {
   /** The id of this voter. */
   readonly self: string;
@@ -31,42 +30,66 @@ export interface RaftDeps {
   readonly effects: RaftEffects;
 }
 
-/** Messages that wait for the disk. At the limit the oldest one is dropped, as the network may do too. */
+/**
+ * Limit on the messages held back while a vote is being synced. Beyond it the oldest is dropped, which Raft tolerates
+ * like any loss.
+ */
 const heldMax = 256;
-/** An election gets this many times the sync of the own vote on top: for that sync, for that of another voter, and for two messages between such nodes. */
+/**
+ * After voting, a voter extends its election timeout by this multiple of the vote's sync time. That covers its own
+ * sync, that of another voter, and two messages between equally busy nodes.
+ */
 const syncsPerElection = 4;
-/** For this many election times a pre-candidate goes before its equals. After that it may be one that reaches no majority. */
+/**
+ * For this many election timeouts, a pre-candidate has precedence over equal ones with a higher id. The limit exists
+ * because it may be unable to reach a majority.
+ */
 const precedenceElections = 3;
 
 /**
- * One voter of a Raft group (Ongaro and Ousterhout, 2014), with pre-votes, a leader that steps down without a majority, reads that a majority
- * confirms, and changes of the voters one at a time.
+ * One voter of a Raft group (Ongaro and Ousterhout, 2014), with pre-vote, check-quorum, read index, leadership transfer
+ * and single-voter membership changes. See docs/internals/raft.md.
  *
- * Nothing is said before it is stored: messages wait while the vote is written, and only stored entries are acknowledged, the leader's own
- * included.
+ * This is a pure state machine. The driver feeds it messages, ticks and completed writes, and it acts through
+ * `RaftEffects`. It handles terms and elections itself, and delegates replication to `RaftLeader` and `RaftFollower`.
+ *
+ * A follower whose election timeout expires becomes a pre-candidate. A majority of pre-votes makes it a candidate, and
+ * a majority of votes the leader. A message from a leader, or a higher term, makes it a follower again.
+ *
+ * Invariants:
+ * - The term never decreases, and there is at most one vote per term.
+ * - No message is sent while a change of term or vote is not yet synced.
+ * - Only synced entries are acknowledged or count towards a commit, including the leader's own.
+ * - A voter in contact with a leader ignores vote requests for a higher term, except in a transfer.
  */
 export class RaftMachine {
-  /** Messages that no correct voter sends. */
+  /** Number of messages received that no correct voter sends. */
   refused = 0;
   readonly self: string;
   readonly #deps: RaftDeps;
   readonly #journal: RaftJournal;
   readonly #patience = new ElectionPatience();
   #term: number;
+  /** Id of the candidate that got this voter's vote in `#term`, or empty. */
   #vote: string;
   #role: RaftRole = 'follower';
   #leader: string | undefined;
   #leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
+  /** When the election timeout expires. A leader ignores it. */
   #electionAt: MonotonicMs;
   #snapshot: RaftSnapshot | undefined;
+  /** Number of `saveVote` calls that have not completed. Messages are held while it is above 0. */
   #unsavedVotes = 0;
-  /** When this voter last voted, until that vote is stored. */
+  /** When this voter last cast a vote. It is reset once that vote is synced. */
   #votedAt: MonotonicMs | undefined;
   #preCandidateSince = 0;
-  /** Messages that wait until the vote is stored. */
+  /** Outgoing messages that wait until the vote is synced. */
   #held: (readonly [to: string, message: RaftMessage])[] = [];
+  /** Ids of the voters that granted the current pre-vote or vote. */
   #votes = new Set<string>();
+  /** Set exactly while this voter is the leader. */
   #leading: RaftLeader | undefined;
+  /** Set while this voter follows a known leader. */
   #following: RaftFollower | undefined;
 
   constructor(deps: RaftDeps, { vote, snapshot, entries }: RaftStart, now: MonotonicMs) {
@@ -91,7 +114,7 @@ export class RaftMachine {
     return this.#term;
   }
 
-  /** The id of the leader; `undefined` while none is known. */
+  /** The id of the leader, or `undefined` if none is known. */
   get leader(): string | undefined {
     return this.#leader;
   }
@@ -100,7 +123,7 @@ export class RaftMachine {
     return this.#journal.commit;
   }
 
-  /** The last entry that is on the disk of this voter. */
+  /** Index of the last entry that is synced on this voter. */
   get stored(): number {
     return this.#journal.stored;
   }
@@ -109,41 +132,46 @@ export class RaftMachine {
     return this.#log;
   }
 
-  /** Only while this voter leads. */
+  /** Progress of each follower, or `undefined` if this voter is not the leader. */
   get progress(): RaftLeader['progress'] | undefined {
     return this.#leading?.progress;
   }
 
-  /** This voter leads, and knows everything that was committed before. */
+  /** Whether this voter is the leader and has committed an entry of its term. */
   get isReady(): boolean {
     return this.#leading?.isReady === true;
   }
 
-  /** The leader is handing over, and takes no proposals. */
+  /** Whether a leadership transfer is in progress. Proposals are refused meanwhile. */
   get isTransferring(): boolean {
     return this.#leading?.isTransferring === true;
   }
 
-  /** When `tick` has something to do. */
+  /** When `tick` next has work to do. */
   get wakeAt(): MonotonicMs {
     return this.#leading?.wakeAt ?? this.#electionAt;
   }
 
-  /** Only while this voter leads. */
+  /** The latest time by which a majority had responded, or `undefined` if this voter is not the leader. */
   findMajorityHeardAt(now: MonotonicMs): number | undefined {
     return this.#leading?.majorityHeardAt(now);
   }
 
-  /** After a restart: applies the entries that were known to be committed. The only voter waits for no other leader. */
+  /**
+   * Applies the entries that were known to be committed before a restart. A sole voter starts its election immediately.
+   */
   resume(commit: number, now: MonotonicMs): void {
     this.#journal.commitTo(commit);
     if (this.#log.voters.length === 1) this.#askVoters(now);
   }
 
-  /** `isBeat`: a leader sends its heartbeat now. A driver that says so in each `heartbeatMs` need not wake a leader at `wakeAt`. */
+  /**
+   * Runs the timers. With `isBeat`, a leader sends its heartbeat now; a driver that passes it every `heartbeatMs` need
+   * not wake a leader at `wakeAt`.
+   */
   tick(now: MonotonicMs, isBeat = false): void {
     const { heartbeatMs, electionMs } = this.#deps.rules;
-    // This process stood still. What others sent meanwhile is read first.
+    // This process was stalled. Postpone the timeouts, so that queued messages are read first.
     if (now - this.wakeAt > electionMs / 2) {
       this.#electionAt = after(now, heartbeatMs);
       this.#leading?.grant(now);
@@ -153,38 +181,47 @@ export class RaftMachine {
     else if (now >= this.#electionAt) this.#askVoters(now);
   }
 
-  /** The connection of the leader has closed, as when its process ends. If it still leads, the voters that hear it refuse the pre-vote. */
+  /**
+   * Shortens the election timeout because the leader's connection has closed, as when its process exits. If it is still
+   * the leader, the voters in contact with it do not grant the pre-vote.
+   */
   doubtLeader(now: MonotonicMs): void {
     if (this.#role !== 'follower') return;
     this.#leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
     this.#electionAt = toMonotonicMs(Math.min(this.#electionAt, this.#drawElection(now, 4)));
   }
 
-  /** Sends what the last calls of `propose`, `read` and `receive` have to tell others. Call it once for all work of a turn. */
+  /**
+   * Sends the messages that result from recent calls of `propose`, `read` and `receive`. Call it once per event-loop
+   * turn.
+   */
   flush(now: MonotonicMs): void {
     this.#leading?.flush(now);
     this.#leading?.advance();
   }
 
-  /** Appends a command. Returns its index, or why it was refused; then it was not appended. */
+  /** Appends a command and returns its index, or returns why it was not appended. */
   propose(data: Uint8Array): number | 'not-leader' | 'overloaded' {
     if (this.#leading === undefined || this.#leading.isTransferring) return 'not-leader';
     if (this.#journal.waitingBytes + data.length > this.#deps.rules.waitingBytesMax) return 'overloaded';
     return this.#append('command', data);
   }
 
-  /** Calls `readReady` with the id as soon as a majority has confirmed that this voter leads. Returns false if it does not. */
+  /**
+   * Starts a linearizable read: `readReady` is called with `id` once a majority has confirmed the leadership. Returns
+   * false if this voter is not the leader.
+   */
   read(id: number): boolean {
     this.#leading?.read(id);
     return this.#leading !== undefined;
   }
 
-  /** Hands the leadership to another voter. Returns false if this voter does not lead, or is the only one. */
+  /** Starts a leadership transfer. Returns false if this voter is not the leader, or is the only voter. */
   transfer(now: MonotonicMs): boolean {
     return this.#leading?.transfer(now) ?? false;
   }
 
-  /** Begins to add a voter: it votes as soon as it has the log. */
+  /** Starts adding a voter, which joins the list once it has caught up. */
   addVoter(voter: Voter, now: MonotonicMs): VoterChangeRefusal | undefined {
     return this.#leading === undefined ? 'not-leader' : this.#leading.addVoter(voter, now);
   }
@@ -193,7 +230,10 @@ export class RaftMachine {
     return this.#leading === undefined ? 'not-leader' : this.#leading.removeVoter(id, now);
   }
 
-  /** Makes a voter without entries the first one of a new group. `voters` is the data of its first entry. All others MUST be without entries too. */
+  /**
+   * Bootstraps a new group from this voter, with `voters` as the data of the first entry. The logs of all voters MUST
+   * be empty.
+   */
   found(voters: Uint8Array, now: MonotonicMs): void {
     if (this.#log.last > 0) return;
     this.#setVote(this.#term + 1, '');
@@ -201,7 +241,10 @@ export class RaftMachine {
     this.#campaign(now, false);
   }
 
-  /** A snapshot of this voter's own state is stored. Entries that it contains may go, except some for voters that are a little behind. */
+  /**
+   * Adopts a snapshot of this voter's own state, and drops the synced entries that it covers. The last `keptEntries`
+   * are retained for followers that are slightly behind.
+   */
   compact(snapshot: RaftSnapshot, keptEntries: number): void {
     invariant(snapshot.index <= this.commit, 'only committed entries in a snapshot');
     if (snapshot.index <= (this.#snapshot?.index ?? 0)) return;
@@ -209,7 +252,7 @@ export class RaftMachine {
     this.#log.forget(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - keptEntries));
   }
 
-  /** The oldest vote that was given to `saveVote` is stored. */
+  /** Called by the driver when the oldest pending `saveVote` is synced. */
   voteSaved(now: MonotonicMs): void {
     this.#unsavedVotes -= 1;
     if (this.#unsavedVotes > 0) return;
@@ -220,14 +263,17 @@ export class RaftMachine {
     if (this.#role === 'candidate' && this.#vote === this.self) this.#count(this.self, now);
   }
 
-  /** On busy nodes a sync takes several turns of the event loop, and the next election would end one that is about to succeed. */
+  /**
+   * Extends the election timeout in proportion to the vote's sync time. On a busy node a sync takes several event-loop
+   * turns, and the next election would interrupt one that is about to succeed.
+   */
   #extendElection(now: MonotonicMs): void {
     const syncMs = Math.min(now - (this.#votedAt ?? now), this.#deps.rules.electionMs);
     this.#votedAt = undefined;
     if (this.#leader === undefined) this.#electionAt = after(this.#electionAt, syncsPerElection * syncMs);
   }
 
-  /** The oldest write, or snapshot, that was given to the driver is stored. */
+  /** Called by the driver when the oldest pending write or snapshot is synced. */
   written(now: MonotonicMs): void {
     this.#journal.written();
     if (this.#leading !== undefined) {
@@ -270,7 +316,7 @@ export class RaftMachine {
     }
   }
 
-  /** A leader of an earlier term learns of the later one. */
+  /** Rejects a request from the leader of an earlier term, so that it learns of the current one. */
   #answerOld(from: string, message: RaftMessage): void {
     if (message.kind !== 'append' && message.kind !== 'snapshot') return;
     const { round } = message;
@@ -279,7 +325,7 @@ export class RaftMachine {
 
   #onVote(from: string, request: VoteRequest, now: MonotonicMs): void {
     const { isPreVote, isTransfer } = request;
-    // A voter that was partitioned must not end a leadership that works.
+    // A voter that was partitioned must not depose a healthy leader.
     if (this.#hearsLeader(now) && !isTransfer && request.term > this.#term) return;
     if (isPreVote) return this.#onPreVote(from, request, now);
     if (request.term > this.#term) this.#follow(request.term, undefined, now);
@@ -293,7 +339,7 @@ export class RaftMachine {
   }
 
   #onPreVote(from: string, request: VoteRequest, now: MonotonicMs): void {
-    // The earlier request of this voter may have come while the others still heard the leader.
+    // Repeat this voter's own request, which the others may have ignored while they still had a leader.
     if (this.#goesBefore(from, request, now)) {
       return this.#requestVotes({ term: request.term, isPreVote: true, isTransfer: false });
     }
@@ -302,7 +348,10 @@ export class RaftMachine {
     this.#send(from, { kind: 'vote-answer', term, isPreVote: true, isGranted });
   }
 
-  /** Two pre-candidates with equal logs would grant each other and split the vote. Random timeouts prevent that only while messages are fast. */
+  /**
+   * Whether this pre-candidate has precedence over the sender, by its lower id. Two pre-candidates with equal logs
+   * would grant each other's pre-votes and split the vote. Random timeouts prevent that only while messages are fast.
+   */
   #goesBefore(from: string, { term, lastTerm, lastIndex }: VoteRequest, now: MonotonicMs): boolean {
     const isEqual = term === this.#term + 1 && lastTerm === this.#log.lastTerm && lastIndex === this.#log.last;
     const isEarly = now - this.#preCandidateSince < precedenceElections * this.#deps.rules.electionMs;
@@ -314,7 +363,7 @@ export class RaftMachine {
     return this.#role === 'leader' || heard;
   }
 
-  /** A voter that lacks something of this log may lack something that is committed. */
+  /** Whether the candidate's log is at least as up to date as this one. If not, it may be missing committed entries. */
   #isAsGood({ lastTerm, lastIndex }: VoteRequest): boolean {
     const { log } = this.#journal;
     return lastTerm > log.lastTerm || (lastTerm === log.lastTerm && lastIndex >= log.last);
@@ -322,7 +371,7 @@ export class RaftMachine {
 
   #onVoteAnswer(from: string, answer: VoteAnswer, now: MonotonicMs): void {
     if (!answer.isGranted) return;
-    // No request has left while the vote is written, so an answer then belongs to another one, as after a restore.
+    // No request is sent before the vote is synced, so an earlier response is stale, as can happen after a restore.
     const isWanted = answer.isPreVote
       ? this.#role === 'pre-candidate' && answer.term === this.#term + 1
       : this.#role === 'candidate' && this.#unsavedVotes === 0;
@@ -333,11 +382,11 @@ export class RaftMachine {
     if (this.#role === 'follower' && from === this.#leader && this.#mayLead()) this.#campaign(now, true);
   }
 
-  /** Asks whether an election would succeed. */
+  /** Starts a pre-vote, which checks whether an election would succeed. */
   #askVoters(now: MonotonicMs): void {
-    // A pre-vote disturbs nobody, so it may come again soon. A voter that just heard the old leader refuses the first one.
+    // A pre-vote is harmless, so retry soon. A voter recently in contact with the old leader ignores the first one.
     this.#electionAt = this.#drawElection(now, 4);
-    // Nobody can have answered a vote that is not stored yet.
+    // Wait while this voter's vote is being synced, because nobody can have responded to it yet.
     if (!this.#mayLead() || this.#votedAt !== undefined) return;
     if (this.#role !== 'pre-candidate') this.#preCandidateSince = now;
     this.#change('pre-candidate', undefined);
@@ -399,7 +448,10 @@ export class RaftMachine {
     };
   }
 
-  /** Returns false for a message of a second leader in one term, which no correct voter sends. */
+  /**
+   * Records a message from the leader, and resets the election timeout. Returns false for a second leader in the same
+   * term, which correct voters never produce.
+   */
   #hearLeader(from: string, now: MonotonicMs): boolean {
     if (this.#role === 'leader' || (this.#leader !== undefined && this.#leader !== from)) {
       this.refused += 1;
@@ -422,7 +474,7 @@ export class RaftMachine {
     return this.#log.last;
   }
 
-  /** A leader that was removed leads until that is committed. */
+  /** Steps down once this leader's own removal is committed. */
   #leaveIfRemoved(now: MonotonicMs): void {
     if (this.#leading !== undefined && !this.#isVoter() && this.#log.votersIndex <= this.#journal.commit) {
       this.#leading.flush(now);
@@ -459,7 +511,7 @@ export class RaftMachine {
     this.#setVote(term, candidate);
   }
 
-  /** Term and vote are stored together, and nothing is sent before they are. */
+  /** Persists the term and the vote together. Outgoing messages are held until they are synced. */
   #setVote(term: number, vote: string): void {
     invariant(term >= this.#term, 'a term that never decreases');
     invariant(term > this.#term || this.#vote === '', 'one vote in each term');
@@ -479,12 +531,18 @@ export class RaftMachine {
     return this.#log.voters.some(({ id }) => id === this.self);
   }
 
-  /** A voter whose removal is not committed may be the only one that has it, and then it must lead once more. */
+  /**
+   * Whether this voter may campaign. One whose removal is uncommitted may, because it could be the only one with that
+   * entry.
+   */
   #mayLead(): boolean {
     return this.#log.mayStillVote(this.self, this.#journal.commit);
   }
 
-  /** A time of one to two election times, or of a part of them. */
+  /**
+   * Returns a random election deadline, one to two timeouts from now. The timeout includes the backoff, and is divided
+   * by `divisor`.
+   */
   #drawElection(now: MonotonicMs, divisor = 1): MonotonicMs {
     const baseMs = (this.#deps.rules.electionMs * this.#patience.factor(this.commit)) / divisor;
     return after(now, baseMs + this.#deps.random.below(Math.max(1, Math.ceil(baseMs))));

@@ -1,19 +1,22 @@
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { type RaftEntry, readEntry, readVoters, type Voter, writeEntry, writeVoters } from './raft-entry.js';
 
-/** Asks for a vote. A pre-vote only asks whether a real vote would succeed, and changes nothing. */
+/** RequestVote. A pre-vote only checks whether a real vote would be granted, and changes no state. */
 export interface VoteRequest {
   readonly kind: 'vote';
-  /** The term of the election: for a pre-vote, the one that would begin. */
+  /** The term of the election. For a pre-vote it is the term that would begin. */
   readonly term: number;
   readonly isPreVote: boolean;
-  /** The leader asked for this election, so voters do not protect it. */
+  /** Whether the leader initiated this election, so that voters consider it although they have a live leader. */
   readonly isTransfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 
-/** Answers a vote request. A granted pre-vote has the term of its request, everything else the term of the voter. */
+/**
+ * The response to a `VoteRequest`. A granted pre-vote carries the term of its request, and every other response that of
+ * the voter.
+ */
 export interface VoteAnswer {
   readonly kind: 'vote-answer';
   readonly term: number;
@@ -21,32 +24,35 @@ export interface VoteAnswer {
   readonly isGranted: boolean;
 }
 
-/** Entries of the leader, or none as a heartbeat. */
+/** AppendEntries. Without entries it is a heartbeat. */
 export interface AppendRequest {
   readonly kind: 'append';
   readonly term: number;
-  /** The entry before the first one of this message. */
+  /** Index of the entry that precedes `entries`. */
   readonly previousIndex: number;
   readonly previousTerm: number;
   readonly commit: number;
-  /** Comes back in the answer: it proves that the leader still led when this round began. */
+  /**
+   * The leader's heartbeat round. The response echoes it, which confirms that the sender was still the leader when the
+   * round began.
+   */
   readonly round: number;
   readonly entries: readonly RaftEntry[];
 }
 
-/** Answers `append` and `snapshot`. */
+/** The response to `append`, and to `snapshot` once the follower has all that the snapshot covers. */
 export interface AppendAnswer {
   readonly kind: 'append-answer';
   readonly term: number;
   readonly isMatch: boolean;
-  /** With a match: the last entry that is equal and stored. Without: the last one that may be equal. */
+  /** On a match, the last index that matches and is synced. Otherwise the last index that may match. */
   readonly index: number;
-  /** Without a match: `previousIndex` of the request. */
+  /** On a mismatch, the `previousIndex` of the request. */
   readonly previousIndex: number;
   readonly round: number;
 }
 
-/** A part of a snapshot, for a voter that needs entries that the leader no longer has. */
+/** InstallSnapshot: one chunk of a snapshot, for a follower that needs entries that the leader has compacted. */
 export interface SnapshotPart {
   readonly kind: 'snapshot';
   readonly term: number;
@@ -59,23 +65,23 @@ export interface SnapshotPart {
   readonly bytes: Uint8Array;
 }
 
-/** Asks for the next part of a snapshot. */
+/** Requests the next chunk of a snapshot. */
 export interface SnapshotAnswer {
   readonly kind: 'snapshot-answer';
   readonly term: number;
   readonly lastIndex: number;
-  /** Where the next part begins. */
+  /** Byte offset of the next expected chunk. */
   readonly offset: number;
   readonly round: number;
 }
 
-/** The leader asks this voter to become the leader at once. */
+/** TimeoutNow: the leader makes this voter start an election immediately, to transfer leadership. */
 export interface CampaignRequest {
   readonly kind: 'campaign';
   readonly term: number;
 }
 
-/** Everything that voters send each other. */
+/** Any message between voters. */
 export type RaftMessage =
   | VoteRequest
   | VoteAnswer
@@ -85,7 +91,10 @@ export type RaftMessage =
   | SnapshotAnswer
   | CampaignRequest;
 
-/** A message with its sender and the voter that it is for. A voter that lost its disk has another id, and gets none of the old messages. */
+/**
+ * A message with the ids of its sender and recipient. A voter that has lost its disk has a new id, so it ignores
+ * messages for the old one.
+ */
 export interface RaftEnvelope {
   readonly from: string;
   readonly to: string;
@@ -94,10 +103,10 @@ export interface RaftEnvelope {
 
 const kinds = ['vote', 'vote-answer', 'append', 'append-answer', 'snapshot', 'snapshot-answer', 'campaign'] as const;
 
-/** Longest id of a voter. */
+/** Maximum length of a voter id. */
 export const voterIdBytesMax = 64;
 
-/** Encodes a message for another voter, behind what the writer has already. */
+/** Encodes a message, after any bytes that `writer` already holds. */
 export function encodeRaftMessage(
   { from, to, message }: RaftEnvelope,
   writer: ByteWriter = new ByteWriter(),
@@ -156,7 +165,10 @@ function writeSnapshotPart(writer: ByteWriter, part: SnapshotPart): void {
   writer.bytes(part.bytes);
 }
 
-/** Decodes a message; `undefined` when it is malformed. Data of entries and snapshots are views of `bytes`. */
+/**
+ * Decodes a message, or returns `undefined` if it is malformed. The data of entries and snapshots are views into
+ * `bytes`.
+ */
 export function decodeRaftMessage(bytes: Uint8Array): RaftEnvelope | undefined {
   const reader = new ByteReader(bytes);
   const kind = kinds[reader.u8()];
