@@ -34,7 +34,10 @@ type ResourceAccount = GivenAccount & { readonly mustChangePassword?: boolean | 
 
 const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest() };
 
-/** The kinds `account` and `role`, with the fields of the options `accounts` and `roles`, and the kind `tenant`. */
+/**
+ * Creates the kinds `account` and `role`, which have the fields of the options `accounts` and `roles`, and the kind
+ * `tenant`.
+ */
 export function createKinds(
   host: FeatureHost<{ readonly access: LiveAccess }>,
   { findCommitMs }: KindContext,
@@ -56,7 +59,7 @@ export function createKinds(
   const setRole = async (name: string, rights: Role | undefined): Promise<void> => {
     if (rights === undefined) roles.delete(name);
     else roles.set(name, rights);
-    // Outside of its tenant, such a role would have its rights in the whole cluster.
+    // Do not publish a tenant's role. Outside its tenant, its permissions would apply to the whole cluster.
     if (findTenant(name) === undefined) access.setRole(name, rights);
     const pause = createYield(host.parts.clock);
     for (const [user, given] of accounts) {
@@ -79,7 +82,7 @@ export function createKinds(
     },
     needs: (document) => (readAccount(document).roles ?? []).map((name) => `role/${name}`),
     start: async (document) => {
-      // An edge with this account may connect at once, and the streams serve it.
+      // Start the streams first: an edge with this account may connect immediately, and they serve it.
       await host.use(streams);
       setAccount(document);
       return {
@@ -100,7 +103,7 @@ export function createKinds(
       await update(first);
       return {
         update,
-        // A lost right ends the stored sessions of an account, and a node that stops takes no right away.
+        // Keep the role when the node stops, because revoking a permission ends an account's stored sessions.
         stop: (reason) => (reason === 'node-stops' ? undefined : setRole(first.name, undefined)),
       };
     },
@@ -143,7 +146,7 @@ function loginOf({ tenant, name }: ResourceDocument): string {
   return toLoginName(tenant, toOwnName(name));
 }
 
-/** The node that checks a document need not have its variable. */
+/** Validates an account without resolving its variables, which the checking node may not have. */
 function checkAccount(document: ResourceDocument): void {
   const account = readAccount(document);
   if (account.key === undefined && account.password === undefined) {
@@ -155,7 +158,10 @@ function checkAccount(document: ResourceDocument): void {
   toAccess(loginOf(document), account, new Map());
 }
 
-/** The node that takes a document puts the hash in. An older node does not, and the password must not be stored then. */
+/**
+ * Rejects a plain-text password. The node that receives a document hashes it, but an older node does not, and the
+ * password must not be stored.
+ */
 function checkHashed({ texts }: ResourceDocument): void {
   const [, text] = Object.entries(texts).find(([name]) => simplify(name) === 'password') ?? [];
   const password = typeof text === 'string' ? findLiteral(text) : undefined;
@@ -164,7 +170,7 @@ function checkHashed({ texts }: ResourceDocument): void {
 }
 
 function checkRole(document: ResourceDocument): void {
-  // Patterns are checked when an account has them.
+  // Validate the role through a dummy account, because patterns are checked only when an account has them.
   toAccess('trial', { ...readDocument(roleFields, document), key: new Uint8Array(32) }, new Map());
 }
 
@@ -173,7 +179,7 @@ function readAccount(document: ResourceDocument, variables?: Variables): Resourc
   if (tenant !== undefined && namesVariables('account/', texts)) {
     throw new ClusterError('invalid-options', 'a tenant cannot read the variables of a node: give the secret itself');
   }
-  // White space around the text of a file is not part of the key.
+  // White space around the contents of a file is not part of the key.
   const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
   const options = { variablePrefix: 'ACCOUNT_', variables: variables && tenant !== undefined ? {} : variables };
   const account = readDocument(accountResource, { ...document, fields: trimmed }, options);
@@ -182,7 +188,9 @@ function readAccount(document: ResourceDocument, variables?: Variables): Resourc
   return { ...account, ...(account.roles && { roles: account.roles.map((role) => toClusterName(tenant, role)) }) };
 }
 
-/** A role that does not select this node gives no rights here. */
+/**
+ * Resolves the credentials and permissions of an account. A role that does not select this node grants nothing here.
+ */
 function toAccess(
   user: string,
   { mustChangePassword, ...account }: ResourceAccount,
@@ -202,7 +210,7 @@ function checkConfig({ fields }: ResourceDocument): void {
   if (fault !== undefined) throw new ClusterError('invalid-options', fault);
 }
 
-/** What is known about the kinds `account`, `role`, `tenant` and `config` without a node. */
+/** The fields and checks of the kinds `account`, `role`, `tenant` and `config`, for use without a running node. */
 export const documentKinds: Record<string, DocumentKind> = {
   account: { fields: accountResource, check: checkAccount },
   role: { fields: roleFields, check: checkRole },

@@ -1,4 +1,4 @@
-/** For nodes up to release 23bcc59, which know no tenants. */
+/** Compatibility with nodes up to release 23bcc59, which do not support tenants. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { byTag, findLacking } from '../../host/capabilities.js';
 import { concernsOf } from '../../host/concerns.js';
@@ -7,15 +7,18 @@ import { resourceService } from './api/resource-changes.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf } from './stored-resource.js';
 
-/** The tag of a resource service whose node keeps tenants apart. */
+/** Tag on the resource service of a node that isolates tenants. */
 export const tenantsTag = 'knows-tenants';
 
-/** The nodes that take the names and topics of tenants for ordinary ones. */
+/** Returns the nodes that would treat the names and topics of tenants as ordinary ones. */
 export function findNodesWithoutTenants(rpc: Pick<RpcApi, 'instances'>): readonly string[] {
   return findLacking(rpc.instances(resourceService.name), byTag(tenantsTag));
 }
 
-/** No tenant is applied beside such a node, but one can join later. */
+/**
+ * Raises a warning while tenants exist alongside nodes that do not support them. `apply` refuses a tenant in that case,
+ * but such a node can join later.
+ */
 export function reportNodesWithoutTenants(node: HostNode, mirror: ResourceMirror): void {
   let reported = '';
   let clear: (() => void) | undefined;

@@ -11,35 +11,46 @@ import type { ResourceState } from './api.js';
 import { openInSlices } from './api/open-document.js';
 import { sourceOf, type StoredResource } from './stored-resource.js';
 
-/** What a resource needs from its runner. */
 export interface LocalDeps {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The ids of resources that nobody has deleted, but which a new registry lacks. They stop as for a new version, so they keep their data. */
+  /**
+   * Ids of resources that nobody deleted, but that are missing from a new registry. They stop with the reason
+   * `replaced`, so that their data is retained.
+   */
   readonly forgotten: ReadonlySet<string>;
-  /** A call of the kind has ended after its deadline. */
+  /** Called when a call of the kind finishes after its timeout. */
   readonly onLate: () => void;
 }
 
-/** The time that a kind has for a call. After it, the other resources go on. */
+/** Timeout of one call of a kind. After it, the runner continues with the other resources. */
 export const kindCallMs = 10_000;
 const backoff: Backoff = { backoffMs: 50, backoffMaxMs: 30_000 };
-/** A start that waits for something counts as failed after this number of tries, which take three seconds. */
+/**
+ * Number of retries for which a start that fails with `unavailable` still counts as starting. They take about three
+ * seconds.
+ */
 const waitingTriesMax = 6;
 
-/** One resource on this node: what should run, what runs, and why they differ. */
+/**
+ * Reconciles one resource on this node. It holds the desired version and the running instance, and reports why they
+ * differ. `ResourceRunner` sets the desired version with `want`, and calls `apply` when `dueAt` has passed. A failed
+ * attempt is retried with backoff. At most one call of the kind is in progress at a time.
+ */
 export class LocalResource {
   readonly #deps: LocalDeps;
   #wanted: StoredResource;
+  /** The kind that should run the resource, or `undefined` if it should not run. */
   #kind: ResourceKind | undefined;
   #running: RunningResource | undefined;
   #runningKind: ResourceKind | undefined;
   #state: ResourceState;
-  /** What reading the running version has warned of. */
+  /** Warnings from parsing the current version. */
   readonly #warnings = new Set<string>();
+  /** Number of failed attempts since the desired version changed. */
   #tries = 0;
   #dueAt: MonotonicMs | undefined;
-  /** The call of the kind that has not ended. */
+  /** The call of the kind that is in progress. */
   #call: Promise<void> | undefined;
 
   constructor(deps: LocalDeps, wanted: StoredResource) {
@@ -52,7 +63,10 @@ export class LocalResource {
     return this.#state;
   }
 
-  /** What people are told. `state` alone decides whether other resources may start. */
+  /**
+   * The state shown to users, which includes runtime problems and notes. Only `state` decides whether dependent
+   * resources may start.
+   */
   get shownState(): ResourceState {
     if (this.#state.state !== 'ready') return this.#state;
     const [trouble, note] = [this.#running?.trouble?.(), this.#note()];
@@ -68,17 +82,17 @@ export class LocalResource {
     return this.#kind;
   }
 
-  /** When `apply` should be called; `undefined` if there is nothing to do. */
+  /** When `apply` should be called, or `undefined` if there is nothing to do or a call is in progress. */
   get dueAt(): MonotonicMs | undefined {
     return this.#call === undefined ? this.#dueAt : undefined;
   }
 
-  /** Nothing runs, and nothing is starting or stopping. */
+  /** Whether nothing is running, starting or stopping. */
   get isIdle(): boolean {
     return this.#running === undefined && this.#call === undefined;
   }
 
-  /** Sets what should run. Without a kind, nothing should. */
+  /** Sets the desired version and its kind. If `kind` is undefined, the resource should not run. */
   want(kind: ResourceKind | undefined, wanted: StoredResource = this.#wanted): void {
     const isSame = kind === this.#kind && wanted.digest === this.#wanted.digest && wanted.phase === this.#wanted.phase;
     this.#wanted = wanted;
@@ -98,7 +112,7 @@ export class LocalResource {
     this.#state = reason === undefined ? { id, state } : { id, state, reason };
   }
 
-  /** Starts, updates or stops it. Never rejects. */
+  /** Starts, updates or stops the resource to match the desired version. Never rejects. */
   async apply(): Promise<void> {
     this.#dueAt = undefined;
     const call = this.#try().finally(() => {
@@ -110,7 +124,10 @@ export class LocalResource {
     void call.then(this.#deps.onLate);
   }
 
-  /** For the stop of the node. A start that ends later is stopped then. */
+  /**
+   * Stops the resource because the node is stopping. If a start is in progress, the resource is stopped when it
+   * finishes.
+   */
   async stop(): Promise<void> {
     const stopped = Promise.resolve(this.#call).then(() => this.#stopRunning('node-stops'));
     await endsInTime(this.#deps.clock, kindCallMs, stopped);
@@ -121,7 +138,7 @@ export class LocalResource {
     const reason = this.#deps.forgotten.has(this.#wanted.id) ? 'replaced' : 'removed';
     try {
       await (kind === undefined ? this.#stopRunning(reason) : this.#start(kind));
-      // `want` sets a time if another version came during the call.
+      // If `#dueAt` is set, `want` was called with a newer version in the meantime.
       if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#note());
     } catch (error) {
       if (this.#dueAt !== undefined) return;

@@ -15,20 +15,19 @@ import { coreTag } from '../../host/node-version.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { ReportQuery } from './commands/show-commit.js';
 
-/** Where the report of a node comes from. */
 export interface ReportSources {
   readonly node: HostNode;
   readonly runner: ResourceRunner;
   readonly mirror: ResourceMirror;
 }
 
-/** The time for the way of a report. */
+/** Time allowed for a report's round trip, on top of any wait. */
 const answerMs = 1500;
-/** A member that has just joined offers its service within this time, if it has a registry. */
+/** A member that has just joined registers its resource service within this time, if it has a registry. */
 const offerMs = 2000;
 const askAgainMs = 100;
 
-/** The report of this node. */
+/** Builds this node's report. With a revision, it first waits up to `waitMs` until that is applied. */
 export async function reportHere(sources: ReportSources, query: ReportQuery): Promise<NodeReport> {
   const { revision, waitMs = 0, tenant } = query;
   const { node, runner, mirror } = sources;
@@ -41,7 +40,7 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
   await waitUntil(node.parts.clock, waitMs, isApplied, (look) => runner.changes.add(look));
   const report = readReport(sources, revision);
   return {
-    // No commit has the revision 0. The console asks for it to get a short report.
+    // No commit has revision 0. The console passes it to get a short report.
     ...(revision === 0 ? await withFindings(node, report) : report),
     resources: report.resources.filter(({ state, reason }) =>
       state === 'ready' ? reason !== undefined : state !== 'unused',
@@ -49,7 +48,10 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
   };
 }
 
-/** A wait for a commit leaves these out: what it has just created is still being copied. */
+/**
+ * Adds warnings, single points of failure, lags and notices. A wait for a commit omits these, because what it has just
+ * created is still being replicated.
+ */
 async function withFindings(node: HostNode, report: NodeReport): Promise<NodeReport> {
   const lags = await lagsOf(node).list();
   const [concerns, weakPoints] = [concernsOf(node).examine(), concernsOf(node).weakPoints()];
@@ -67,7 +69,7 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
   const parts = [...node.startup.parts()];
   if (fault !== undefined) parts.push({ name: 'registry', state: 'failed', reason: withoutCode(fault.message) });
   const resources = runner.shownStates();
-  // An outage of another system must not fail each `apply`, or hold up a rolling restart.
+  // Use `states`, not `shownStates`: an external outage must not fail every `apply`, or block a rolling restart.
   const states = new Set([...parts, ...runner.states()].map(({ state }) => state));
   if (runner.revision < wanted && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
@@ -76,7 +78,10 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
   return concerns.length === 0 ? report : { ...report, concerns };
 }
 
-/** The failures that a report has outside of its warnings. */
+/**
+ * Returns the failures of the registry and of resources as health findings. A report lists these separately from its
+ * warnings.
+ */
 export function findFailures({ runner, mirror: { fault } }: Omit<ReportSources, 'node'>): readonly HealthFinding[] {
   const ofRegistry = fault === undefined ? [] : [{ id: 'registry', reason: withoutCode(fault.message) }];
   return [...ofRegistry, ...runner.shownStates().filter(needsAttention)].map(({ id, reason = '' }) => ({
@@ -87,13 +92,16 @@ export function findFailures({ runner, mirror: { fault } }: Omit<ReportSources, 
   }));
 }
 
-/** Asks all members at the same time. */
+/** Fetches the reports of all members concurrently. */
 export function collectReports(node: HostNode, query: ReportQuery): Promise<readonly NodeReport[]> {
   const names = node.members().map(({ name }) => name);
   return Promise.all(names.toSorted().map((name) => askMember(node, name, query)));
 }
 
-/** For a tenant, whose reports say nothing about nodes. So it rejects with `deadline-exceeded` if one is behind or does not answer. */
+/**
+ * Waits until all nodes have applied the newest revision, on behalf of a tenant. A tenant's reports say nothing about
+ * nodes, so this rejects with `deadline-exceeded` if one is behind or unreachable.
+ */
 export async function awaitNewest({ node, mirror }: ReportSources, query: ReportQuery): Promise<readonly NodeReport[]> {
   const { revision } = (await mirror.current()).log;
   const reports = await collectReports(node, { ...query, revision });
@@ -102,7 +110,7 @@ export async function awaitNewest({ node, mirror }: ReportSources, query: Report
   throw new ClusterError('deadline-exceeded', text);
 }
 
-/** A member that restarts during the wait is asked again. */
+/** Fetches one member's report, and retries if the member restarts during the wait. */
 async function askMember(node: HostNode, name: string, query: ReportQuery): Promise<NodeReport> {
   const {
     rpc,
@@ -131,7 +139,7 @@ async function askMember(node: HostNode, name: string, query: ReportQuery): Prom
   }
 }
 
-/** A node of `scalebus/core` never offers the service for reports, but it has warnings. */
+/** Fetches the warnings and notices of a `scalebus/core` node, which has no resource service. */
 async function askConcerns({ rpc }: HostNode, name: string): Promise<Pick<NodeReport, 'concerns' | 'notices'>> {
   const options = { node: name, timeoutMs: answerMs };
   const hasNotices = nodesOf(rpc, noticesWire.service, noticesWire.name).includes(name);

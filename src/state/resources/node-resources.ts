@@ -17,31 +17,38 @@ export type ConfigSchema<Value> = StandardSchema & {
 /** The settings of a program: documents of the kind `config`. */
 export interface ClusterConfig {
   /**
-   * Calls `apply` with the current value, with each new value, and with `undefined` when the document is deleted. The schema also refuses a
-   * wrong value before it is committed. If `apply` throws or rejects, the node reports the error and retries. Returns what ends the watch.
+   * Calls `apply` with the current value, with each new value, and with `undefined` when the document is deleted. The
+   * schema also rejects an invalid value before it is committed. If `apply` throws or rejects, the node reports the
+   * error and retries. Returns a function that ends the watch.
    */
   watch<Value>(name: string, schema: ConfigSchema<Value>, apply: (value: Value | undefined) => unknown): Unlisten;
 }
 
 /** The resources of a running node. */
 export interface RunningResources {
-  /** Saves the usage of tenants, after the last client has gone. */
+  /** Saves the usage of tenants. It is called after the last client has disconnected. */
   close(): void;
   readonly commands: Resources;
   setPassword(change: PasswordChange): Promise<ResourceCommit>;
   readPasswordMarks(): Promise<FindPasswordMark>;
   watch(name: string, watcher: ConfigWatcher): Unlisten;
-  /** Follows the registry. Resolves when all resources that listeners wait for were tried. */
+  /** Starts following the registry. Resolves when every resource that listeners wait for has been attempted. */
   start(): Promise<void>;
 }
 
-/** `node.resources` and `node.config`. The feature starts as soon as the cluster has a registry, so other programs do not pay for it. */
+/**
+ * Implements `node.resources` and `node.config`. The feature is loaded only once the cluster has a registry, so
+ * programs without one do not pay for it.
+ */
 export class NodeResources implements Resources, ClusterConfig {
   readonly #create: () => Promise<RunningResources>;
   readonly #startup: Startup;
-  /** Names that a program cannot define. A kind that came after the first release is not among them: the program's own wins. */
+  /**
+   * Kind names that a program cannot define. Built-in kinds added after the first release are not reserved, so a
+   * program's own kind of that name wins.
+   */
   readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'bridge', 'account', 'role', 'config']);
-  /** Kinds and watchers that came before the module. */
+  /** Registrations of kinds and watchers that wait until the feature is loaded. */
   readonly #early = new Set<(running: RunningResources) => void>();
   #loading: Promise<RunningResources> | undefined;
   #running: RunningResources | undefined;
@@ -60,7 +67,7 @@ export class NodeResources implements Resources, ClusterConfig {
     this.#startup = startup;
   }
 
-  /** Begins to run the resources of this node. Idempotent. */
+  /** Starts running the resources of this node. Idempotent. */
   start(): void {
     if (this.#loading !== undefined) return;
     this.#loading = this.#create();
@@ -73,12 +80,12 @@ export class NodeResources implements Resources, ClusterConfig {
     this.#startup.add('resources', started);
   }
 
-  /** See `setAccountPassword`. */
+  /** Implements `setAccountPassword`. */
   async setPassword(change: PasswordChange): Promise<ResourceCommit> {
     return (await this.#loaded()).setPassword(change);
   }
 
-  /** See `readPasswordMarks`. */
+  /** Implements `readPasswordMarks`. */
   async readPasswordMarks(): Promise<FindPasswordMark> {
     return (await this.#loaded()).readPasswordMarks();
   }
@@ -124,6 +131,6 @@ export class NodeResources implements Resources, ClusterConfig {
   }
 }
 
-/** Says what resources need. */
+/** The error message for a node that has no registry. */
 export const noRegistryText =
   "resources need a registry, and this node knows none: start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";

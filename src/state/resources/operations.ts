@@ -49,7 +49,7 @@ const history = defineWire(service, 'history', call<Filter, readonly ResourceRev
 const rollback = { ...defineWire(service, 'rollback', call<Rollback, ResourceCommit>()), findAble: findAbleToCommit };
 const remove = { ...defineWire(service, 'delete', call<Deletion, ResourceCommit>()), findAble: findAbleToCommit };
 
-/** For commands that list resources or wait for them. */
+/** The methods that other commands call to list resources or wait for them. */
 export const resourceWires = { get, status };
 
 const view = { right: ['view', 'resources'] } as const;
@@ -68,7 +68,7 @@ const commitFlags = {
   purge: flag('--purge', 'delete that data at once, instead of keeping it for a day for a rollback', toggle),
 };
 
-/** What people and tools can ask about resources. */
+/** The operations on resources, for the command line, the HTTP API and other nodes. */
 export const operations = [
   defineOperation({
     ...change,
@@ -79,7 +79,7 @@ export const operations = [
     http: 'POST /api/resources/apply',
     answer: (input, request) => commit(request, apply, toSources(input, request.caller), input.yes),
     relay: (sources, request) => {
-      // The history shows the names of the files, so they name the user.
+      // Prefix the file names with the user, because the history shows them.
       const named = onlyDocuments(sources, `(${request.caller.name}) `);
       return commit(request, apply, named, sources.some(isConfirmed));
     },
@@ -128,7 +128,7 @@ export const operations = [
     input: documents,
     wire: test,
     http: 'POST /api/resources/test',
-    // It sends secrets to the servers that the documents name, as `apply` does.
+    // Needs `manage`, because a test sends secrets to the servers that the documents name, as `apply` does.
     right: ['manage', 'resources'],
     answer: (input, { ask, caller }) => ask(test, toSources(input, caller), { timeoutMs: 30_000 }),
     relay: (sources, request) => request.call(onlyDocuments(sources)),
@@ -238,7 +238,7 @@ export const operations = [
     tenants: statusOfTenant,
     relay: ({ revision, waitMs = 0 }, request) => {
       checkInteger('waitMs', waitMs, 0, 86_400_000);
-      // The nodes go on waiting after the caller has gone, so only those who make changes may wait for them.
+      // Only managers may wait, because the nodes keep waiting even after the caller has gone.
       const mayWait = request.caller.allows('manage', 'resources');
       return request.call(withoutUndefined({ revision, waitMs: mayWait ? waitMs : 0 }));
     },
@@ -282,14 +282,17 @@ export const operations = [
   }),
 ];
 
-/** The service of each node that runs resources. */
+/** The contract of the service on each node that runs resources. */
 export const resourceContract = contractOf(service, operations);
 
 function isConfirmed(input: unknown): boolean {
   return readField(input, 'yes') === true;
 }
 
-/** Attached files need no rule here: a node runs one as code only if it was signed with the code key. */
+/**
+ * Copies only the fields that a relayed request may set, and prefixes each file name. Attached files pass unchecked,
+ * because a node runs one as code only if it was signed with the code key.
+ */
 function onlyDocuments(sources: readonly ResourceSource[], beforeName = ''): readonly ResourceSource[] {
   const options = readCommitOptions(sources);
   return sources.map(({ file, text, files: attached, before }) =>
@@ -297,7 +300,7 @@ function onlyDocuments(sources: readonly ResourceSource[], beforeName = ''): rea
   );
 }
 
-/** Mistakes are the answer of a check. Every other error stays an error. */
+/** Converts a validation error to the result of a check. Any other error is rethrown. */
 function errorToFaults(error: unknown): readonly DocumentFault[] {
   const { code, details, message } = ClusterError.from(error, 'internal');
   if (code !== 'invalid-options' && code !== 'too-large') throw error;
@@ -316,10 +319,10 @@ async function readFiles(input: Files, { variable, terminal }: Work): Promise<re
   return sources;
 }
 
-/** Names the rules that a changed product breaks, before the commit. Only products break other resources. */
+/** Warns before the commit about the rules that a changed product breaks. Only products can break other resources. */
 async function warnOfBreaks({ ask, terminal }: GuestWork, sources: readonly ResourceSource[]): Promise<void> {
   if (!sources.some(({ text }) => /\bkind\W+product\b/i.test(text))) return;
-  // `apply` meets the same error, and reports it.
+  // Ignore a failure: `apply` runs into the same error, and reports it.
   const [result] = await Promise.allSettled([ask(diff, sources)]);
   for (const { id, breaks = [] } of result.status === 'fulfilled' ? result.value : []) {
     for (const text of breaks) terminal.note(escapeControls(`warning: ${id} is about to break ${text}`));
@@ -361,7 +364,10 @@ function showResources(
   }
 }
 
-/** Weak points do not count: they follow from the setup, and no fault has happened. */
+/**
+ * Throws if a node has a warning or a failed resource. Single points of failure do not count, because they follow from
+ * the setup and nothing has failed.
+ */
 export function checkHealth(reports: readonly NodeReport[]): void {
   const subjects = reports.flatMap(({ concerns = [], resources }) => [
     ...concerns.filter(isForOperator).map(({ subject }) => subject),
@@ -371,7 +377,10 @@ export function checkHealth(reports: readonly NodeReport[]): void {
   throw new ClusterError('remote', `the cluster needs attention: ${listNames([...new Set(subjects)])}`);
 }
 
-/** The mistakes in the running rules of a tenant are its own. */
+/**
+ * Whether a resource has a failure for the operator to fix. Errors in a tenant's running rules are that tenant's
+ * responsibility.
+ */
 export function needsAttention({ id, state, running }: NodeReport['resources'][number]): boolean {
   return state === 'failed' && !(running === true && kindOf(id) === 'rule' && tenantOf(id) !== undefined);
 }

@@ -11,12 +11,15 @@ export const accountResource = fields({
    * scrypt hash is stored.
    */
   password: accountFields.shape.password,
-  /** The account can do nothing until its owner has replaced the password. That sets this field to `false`. @defaultValue false */
+  /**
+   * The account can do nothing until its owner has replaced the password, which sets this field to `false`. @defaultValue
+   * false
+   */
   mustChangePassword: boolean(),
 });
 
 /** The fields of the kind `config`. */
 export const configResource = fields({
-  /** The settings, which `node.config.watch` gets. */
+  /** The settings that `node.config.watch` receives. */
   value: data({ required: true }),
 });

@@ -2,14 +2,15 @@ import { ClusterError } from '../../base/errors.js';
 import type { LogCommit } from './resource-log.js';
 import { tenantOf } from './stored-resource.js';
 
-/** The file name under which the history shows that a person has changed their password. */
+/** Returns the file name under which the history shows a password change by the user `by`. */
 export function toPasswordFile(by: string): string {
   return `password (${by})`;
 }
 
 /**
- * Throws `conflict` if a rollback without a revision must not undo this commit. People and tenants commit at any time, so the operator may mean an
- * earlier commit. The history does not say who has sent a commit, so one that changes only resources of a tenant counts as the tenant's.
+ * Throws `conflict` if a rollback without a revision must not undo this commit. Users and tenants can commit at any
+ * time, so the operator may mean an earlier one. The history does not record the sender, so a commit that changes only
+ * tenant resources counts as a tenant's.
  */
 export function checkPlainRollback({ revision, note, changes }: LogCommit, filter: string | undefined): void {
   const refuse = (what: string): ClusterError =>

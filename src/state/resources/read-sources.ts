@@ -17,7 +17,7 @@ import {
 } from './stored-resource.js';
 import { checkTenant, toClusterId, toResourceId } from './tenant-documents.js';
 
-/** Where a document begins. */
+/** The file and line at which a document begins. */
 export interface DocumentPlace {
   readonly file: string;
   readonly line: number;
@@ -28,22 +28,22 @@ export interface Draft extends DocumentPlace {
   readonly resource: StoredResource;
 }
 
-/** The documents of some files, and the mistakes that can be found without their kinds. */
+/** The documents of some files, and the errors that can be found without knowing their kinds. */
 export interface ReadSources {
   readonly drafts: Map<string, Draft>;
   readonly faults: ResourceFault[];
 }
 
-/** A hash that nobody can make collide. */
+/** A collision-resistant hash function. */
 export type Digest = (text: string) => string;
 
-/** The parser needs some seconds for this much. */
+/** Maximum length of a file, in characters. Parsing this much takes several seconds. */
 export const textLengthMax = 4_000_000;
 
-/** Nobody reads more, and each one costs a search of its file. */
+/** Limit on the errors collected. Nobody reads more, and locating each one costs a search of its file. */
 const faultsMax = 1000;
 
-/** Cuts files into documents and reads their common fields. Throws `too-large` beyond the limits of the `reading`. */
+/** Splits files into documents and reads their common fields. Throws `too-large` beyond the limits in `reading`. */
 export async function readSources(
   sources: readonly ResourceSource[],
   digest: Digest,
@@ -77,7 +77,7 @@ async function readSource(
     const fault = document.findFault();
     if (fault !== undefined) {
       const last = faults.at(-1);
-      // Each document with a mistake finds the first tab of the file.
+      // Avoid duplicates: each invalid document of a file reports the first tab character in that file.
       if (last?.file === file && last.line === fault.line) return;
       faults.push({ file, ...fault, message: fault.message + hintOf(document) });
       continue;
@@ -100,7 +100,10 @@ async function readSource(
   }
 }
 
-/** A tenant reads its documents, and the comments around one in a file of the operator may be about other tenants. */
+/**
+ * Extracts the YAML of one document. If the operator wrote it for a tenant, the surrounding comments are dropped,
+ * because the tenant can read it and they may be about other tenants.
+ */
 function cutSource(
   { text, tree: { contents } }: YamlDocument,
   author: string | undefined,
@@ -160,7 +163,7 @@ function* toResource(
     nodes: readSelection(nodes),
     needs: readList('needs', 'give resources, such as [stream/readings]', needs),
     files: Object.fromEntries(files),
-    // The same fields meant something else while their placeholders were texts.
+    // A different digest, because the same fields meant something else when their placeholders were literal strings.
     digest: digest(hasVariables ? `${content} variables` : content),
     ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
   };
@@ -187,7 +190,9 @@ function pickFiles(
   return files;
 }
 
-/** Nodes of every release find a document by the fields `kind` and `name`, written exactly so. */
+/**
+ * Rejects other capitalizations of `kind` and `name`. Nodes of every release identify a document by these exact fields.
+ */
 function refuseCapitals(fields: readonly string[]): void {
   for (const field of fields) {
     const small = field.toLowerCase();
@@ -217,15 +222,15 @@ function readList(field: string, todo: string, value: unknown): readonly string[
   });
 }
 
-/** Converts lines of a document to lines of its file. */
+/** Converts line numbers within a document to line numbers within its file. */
 export function placeFaults({ file, line: first }: DocumentPlace, faults: readonly DocumentFault[]): ResourceFault[] {
   return faults.map(({ line, column, message }) => ({ file, line: first + line - 1, column, message }));
 }
 
-/** All faults as one error, in the order of their lines. */
+/** Combines document errors into one `invalid-options` error, sorted by file and line. */
 export function refuseFaults(faults: readonly ResourceFault[]): ClusterError {
   const details = faults.toSorted((left, right) => left.file.localeCompare(right.file) || left.line - right.line);
-  // A message is cut on its way to another process.
+  // List only the first ten, because a long message is truncated on its way to another process.
   const lines = details.slice(0, 10).map(({ file, line, column, message }) => `${file}:${line}:${column}: ${message}`);
   if (details.length > lines.length) lines.push(`and ${details.length - lines.length} more mistakes`);
   return new ClusterError('invalid-options', `nothing was changed:\n${lines.join('\n')}`, { details });

@@ -18,38 +18,37 @@ import {
   type StoredResource,
 } from './stored-resource.js';
 
-/** What a kind says about a document. */
+/** The result of a kind's check of one document. */
 export interface Verdict {
   readonly id: string;
   readonly faults: readonly DocumentFault[];
   readonly needs: readonly string[];
-  /** Older nodes leave it out. They accept a placeholder as a secret. */
+  /** Omitted by older nodes, which take a placeholder for a literal secret. */
   readonly knowsPlaceholders?: true;
 }
 
-/** What checking documents needs. */
 export interface CheckerDeps {
   readonly self: SelectableNode;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly findKind: (id: string) => ResourceKind | undefined;
   readonly kindNames: () => readonly string[];
-  /** The other nodes that run resources and seem alive. */
+  /** The other nodes that appear to be alive. */
   readonly others: () => readonly SelectableNode[];
-  /** See `findNodesWithoutTenants`. */
+  /** The nodes of older releases that do not support tenants. */
   readonly nodesWithoutTenants: () => readonly string[];
   /** Calls `checkHere` on another node. */
   readonly ask: (node: string, resources: readonly StoredResource[], timeoutMs: number) => Promise<readonly Verdict[]>;
 }
 
-/** What the checks of documents that come together share. */
+/** State shared by the checks of one batch of documents. */
 interface Round {
   readonly pause: () => Promise<void>;
-  /** The id of the document that has each claim. */
+  /** The id of the document that made each claim, such as on a port. */
   readonly claimed: Map<string, string>;
 }
 
-/** Checks the documents whose kind this node has. */
+/** Checks the documents whose kind exists on this node, and skips the others. */
 export async function checkHere(deps: CheckerDeps, resources: readonly StoredResource[]): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
   const round: Round = { pause: createYield(deps.clock), claimed: new Map() };
@@ -89,7 +88,10 @@ async function checkOne(
   }
 }
 
-/** `check` of a kind knows only what runs, and not the other documents that come with this one. */
+/**
+ * Records a document's claims, and throws if another document in the batch has made one of them. A kind's `check`
+ * cannot detect that, because it knows only what is running.
+ */
 function addClaims(
   claimed: Round['claimed'],
   id: string,
@@ -105,8 +107,8 @@ function addClaims(
 }
 
 /**
- * Lets one selected node check each document, because schemas, rule steps and kinds may exist only there. This node checks the documents for
- * which no selected node answers.
+ * Has each document checked by one node that it selects, because schemas, rule steps and kinds may exist only there.
+ * This node checks the documents for which no selected node responds.
  */
 export async function checkInCluster(
   deps: CheckerDeps,
@@ -158,7 +160,10 @@ export async function checkInCluster(
   return verdicts;
 }
 
-/** Settings may be stored before a program watches them. */
+/**
+ * Checks a document whose kind no node has. Only a config is valid then, because it may be stored before a program
+ * watches it.
+ */
 function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentFault[]> {
   const kind = kindOf(resource.id);
   const fault =
@@ -168,7 +173,7 @@ function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sli
   return fault === undefined ? [] : locateError(sourceOf(resource), fault);
 }
 
-/** A config has the field `value` and no other. */
+/** Returns an error message unless `value` is the config's only field. */
 export function findConfigFault(fields: object): string | undefined {
   const other = Object.keys(fields).find((name) => name !== 'value');
   if (other !== undefined) return `${other}: write the settings of a config below the field "value"`;

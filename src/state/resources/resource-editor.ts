@@ -51,70 +51,88 @@ import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.js';
 import { keepPhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.js';
 import { findLosses, isInGrace, type LossDeps, withPurges } from './find-losses.js';
 
-/** What changing resources needs. */
 export interface EditorDeps extends LossDeps {
   readonly registry: Registry;
   readonly mirror: ResourceMirror;
   readonly digest: Digest;
   readonly passwords: Passwords;
-  /** The accounts in the options of the node. */
+  /** The accounts from the node's options. */
   readonly fixedAccess: FixedAccess;
   readonly dataKeys: DataKeys;
-  /** For the documents of operators. */
+  /** Parser limits for the documents of operators. Tenants have their own. */
   readonly yamlLimits: YamlLimits;
-  /** The declaration of a built-in kind. */
+  /** Returns the field declarations of a built-in kind. */
   readonly findFields: (kind: string) => Field | undefined;
-  /** Letters and digits that no other writer draws. */
+  /** Returns an alphanumeric id that no other writer generates. */
   readonly unique: () => string;
-  /** Both get the names of new tenants. See deleted-tenants.ts. */
+  /**
+   * Rejects if one of these new tenants has the name of a deleted one that may have left data. See deleted-tenants.ts.
+   */
   readonly refuseDeleted: (tenants: readonly string[]) => Promise<void>;
+  /** Logs a warning if data exists under the name of one of these new tenants. */
   readonly warnOfData: (tenants: readonly string[]) => Promise<void>;
 }
 
-/** The resources as they should be after a command. */
+/** Computes the resources after a command from the current log. It runs again for each commit attempt. */
 type Edit = (log: ResourceLog) => {
   readonly note: string;
   readonly next: ResourceSet;
   /** The documents that the command was given. */
   readonly given?: readonly StoredResource[];
-  /** The resources that a deletion was given. */
+  /** The ids that a `delete` was given. */
   readonly ids?: readonly string[];
-  /** Only for the end of a tenant's removal. */
+  /** Selects the resources to erase from the history. Set only in the last step of a tenant's removal. */
   readonly isErased?: IsErased;
 };
 
 const resourcesMax = 10_000;
 const lengthMax = 67_108_864;
-/** A try fails only because another node has committed. */
+/** Limit on commit attempts. An attempt fails only if another node has committed first. */
 const triesMax = 50;
-/** etcd takes 128 writes in one commit. */
+/** Limit on the deletions in one registry commit. With `markersMax` it stays within etcd's limit of 128 writes. */
 const deletionsMax = 100;
 const markersMax = 25;
-/** The trees of several longer texts together could fill the heap. */
+/** Longer inputs are parsed one at a time, because their syntax trees together could fill the heap. */
 const shortLengthMax = 16_384;
-/** The characters that may wait to be read and checked, for all operators and for each tenant. A request counts as 1,000 more. */
+/**
+ * Limit on the characters queued for parsing and checking: one for all operators, and one for each tenant. Each request
+ * counts as 1,000 more.
+ */
 const waitingLengthMax = { ofOperators: 16_000_000, ofTenant: 1_000_000 };
-/** Finding the line of a mistake parses its document again. Beyond this many characters, mistakes are shown at the first line. */
+/**
+ * Finding the line of an error reparses its document. After this many characters in total, errors are reported at the
+ * first line.
+ */
 const locatedLengthMax = 16_384;
 
-/** How a command of a person or a program commits. */
+/** Options of a commit that a user or a program requests. */
 export interface EditOptions extends CommitOptions {
-  /** A login that has not confirmed its change, and so must leave an administrator. */
+  /** The login that makes the change, if it has not confirmed it. The change must then leave an administrator. */
   readonly author?: string | undefined;
 }
 
-/** The commands that read and change the resources of the cluster. See `Resources`. */
+/**
+ * Implements the commands that read and change the cluster's resources, for `node.resources` and the resource service.
+ *
+ * A change has two phases. First the documents are parsed, their secrets restored or hashed, and their kinds check
+ * them, which may involve other nodes. That yields an `Edit`, a function from the current log to the next set of
+ * resources. Then `#commit` runs the edit against the newest log, and writes the result on condition that the head key
+ * is unchanged. If another node was faster, it runs the edit again.
+ *
+ * The commits of one node are serialized. A commit is atomic, because it becomes visible only with the write of the
+ * head. Parsing yields to the event loop, and its queue is bounded for each tenant.
+ */
 export class ResourceEditor {
   readonly #deps: EditorDeps;
-  /** The commits of one node follow each other. */
+  /** Serializes the commits of this node. */
   readonly #inTurn = createSerializer();
-  /** Long texts are read one after the other. Those of tenants do not delay an operator. */
+  /** Serializes the parsing of long inputs. Tenants have their own queue, so that they do not delay an operator. */
   readonly #longTexts = { ofTenants: createSerializer(), ofOperators: createSerializer() };
   readonly #backlog = new Backlog('too many documents wait to be checked: try again when those are done');
   readonly #pause: () => Promise<void>;
   readonly #hashes: AccountHashes;
   readonly #administrators: Administrators;
-  /** The console asks every few seconds, and parsing thousands of documents takes that long. */
+  /** Cache of `show`. The console polls every few seconds, and parsing thousands of documents takes as long. */
   readonly #shown = new WeakMap<StoredResource, Promise<string>>();
 
   constructor(deps: EditorDeps) {
@@ -133,7 +151,7 @@ export class ResourceEditor {
     }, options);
   }
 
-  /** The documents as `apply` would store them. It refuses all that `apply` refuses. */
+  /** Returns the documents as `apply` would store them, after the same validation. */
   async readDrafts(sources: readonly ResourceSource[]): Promise<readonly StoredResource[]> {
     const edit = await this.#prepare(sources);
     return edit((await this.#deps.mirror.current()).log).given ?? [];
@@ -154,7 +172,7 @@ export class ResourceEditor {
     return withBroken(this.#deps, (await findLosses(this.#deps, { log, next, changes: differences })).changes, next);
   }
 
-  /** See `setAccountPassword`. */
+  /** Implements `setAccountPassword`. */
   async setPassword({ account, password, by }: PasswordChange): Promise<ResourceCommit> {
     const { mirror, passwords } = this.#deps;
     if (password.length < passwordLengthMin) {
@@ -172,7 +190,7 @@ export class ResourceEditor {
     return this.#commit(amend(edit, (given) => given.map((resource) => ({ ...resource, chosenPassword }))));
   }
 
-  /** See `readPasswordMarks`. */
+  /** Implements `readPasswordMarks`. */
   async readPasswordMarks(): Promise<FindPasswordMark> {
     const { mirror, digest } = this.#deps;
     return this.#hashes.toMarks((await mirror.current()).log.resources, digest);
@@ -229,12 +247,12 @@ export class ResourceEditor {
     }, options);
   }
 
-  /** Commits what a function makes of the newest resources. It may be called several times. */
+  /** Commits the result of applying `toNext` to the newest resources. `toNext` may be called several times. */
   change(note: string, toNext: (resources: ResourceSet) => ResourceSet): Promise<ResourceCommit> {
     return this.#commit((log) => ({ note, next: checkSet(toNext(log.resources)) }));
   }
 
-  /** Deletes a tenant and its resources, also from the history, unless `isDue` says no. */
+  /** Deletes a tenant and its resources, also from the history, unless `isDue` returns false. */
   async erase(tenant: string, isDue: (log: ResourceLog) => boolean): Promise<ResourceCommit> {
     const done = await this.#commit((log) => ({
       note: 'remove a tenant',
@@ -245,7 +263,10 @@ export class ResourceEditor {
     return done;
   }
 
-  /** Writes the history again with this key, as a commit without changes, and deletes the old keys. Resolves with whether it has written. */
+  /**
+   * Re-encrypts the history with the data key `key`, as a commit without changes. If that is already done, it deletes
+   * the obsolete registry keys. Resolves with whether it wrote anything.
+   */
   convert(key: string): Promise<boolean> {
     const { mirror, clock, unique, dataKeys } = this.#deps;
     return this.#inTurn(async () => {
@@ -264,7 +285,7 @@ export class ResourceEditor {
     });
   }
 
-  /** Resolves with whether there were such keys. */
+  /** Deletes the registry keys that the head no longer refers to. Resolves with whether there were any. */
   async #deleteUnused(headRevision: number): Promise<boolean> {
     const { mirror, registry } = this.#deps;
     const unused = mirror.findUnused();
@@ -278,7 +299,7 @@ export class ResourceEditor {
     return hasUnused;
   }
 
-  /** The YAML for people. */
+  /** Returns the YAML of a resource with its secrets hidden. */
   show(resource: StoredResource | undefined): Promise<string> {
     if (resource === undefined) return Promise.resolve('');
     const { clock, findFields } = this.#deps;
@@ -289,7 +310,9 @@ export class ResourceEditor {
     return text;
   }
 
-  /** The files with their stored secrets in place of `!hidden`, and the resources that those come from. */
+  /**
+   * Returns the sources with the stored secrets in place of `!hidden`, and the resources from which these were taken.
+   */
   async #withSecrets(
     given: readonly ResourceSource[],
   ): Promise<[readonly ResourceSource[], readonly StoredResource[]]> {
@@ -344,10 +367,13 @@ export class ResourceEditor {
     ]);
   }
 
-  /** `used` are the stored resources from which the sources have taken something. Without `isApplied`, nothing is logged. */
+  /**
+   * Parses and validates the sources, and returns their edit. `used` are the stored resources from which they took
+   * values; the edit fails if one has changed. Warnings are logged only with `isApplied`.
+   */
   async #check(sources: readonly ResourceSource[], used: readonly StoredResource[], isApplied = false): Promise<Edit> {
     const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReading());
-    // A document that is stored already was checked before its commit, but perhaps not for placeholders.
+    // An unchanged document was checked before its commit, but perhaps not for placeholders.
     const known = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
       (one) => !isSameResource(known.get(one.id), one) || one.source.includes('${'),
@@ -369,7 +395,7 @@ export class ResourceEditor {
     }
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
     return (log) => {
-      // Otherwise a password that somebody has just changed would return.
+      // Without this check, a password that somebody has just changed would be reverted.
       const late = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
       if (late !== undefined) throw new ClusterError('conflict', `${late.id} has just been changed: try again`);
       return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts), given: [...checked.values()] };
@@ -386,7 +412,10 @@ export class ResourceEditor {
     }
   }
 
-  /** Without options there is no grace period, as for the removal of a tenant. */
+  /**
+   * Commits an edit, and adds warnings and broken dependents to the result. Without `options` there is no grace period,
+   * as for the removal of a tenant.
+   */
   async #commit(edit: Edit, options?: EditOptions): Promise<ResourceCommit> {
     const { revision, changes, next, given } = await this.#inTurn(() => this.#commitAlone(edit, options));
     const warnings = await findWarnings(this.#deps, given, next);
@@ -432,8 +461,9 @@ export class ResourceEditor {
   }
 
   /**
-   * Resolves with false if another writer was faster. A small commit is one call. Each call also deletes unused keys. The `markers` that do not fit
-   * beside the head go before it, so no tenant is deleted without its marker.
+   * Writes a commit, and resolves with false if another writer was faster. A small commit takes one registry call, and
+   * each call also deletes unused keys. The `markers` that do not fit in the head's call are written before it, so no
+   * tenant is deleted without its marker.
    */
   async #write({ parts, head }: LogWrites, revision: number, markers: readonly RegistryWrite[] = []): Promise<boolean> {
     const { registry, mirror } = this.#deps;
@@ -452,7 +482,7 @@ export class ResourceEditor {
   }
 }
 
-/** The same edit, with the documents that `replace` returns in place of those that it was given. */
+/** Wraps an edit, so that the documents that `replace` returns override those that it was given. */
 function amend(
   edit: Edit,
   replace: (given: readonly StoredResource[], now: ResourceSet) => readonly StoredResource[],
@@ -497,7 +527,7 @@ function compare(known: ResourceSet, next: ResourceSet): readonly ResourceChange
   return changes;
 }
 
-/** Throws unless the resources fit together and within the limits. */
+/** Throws if a dependency is missing or cyclic, or if the resources exceed a limit. */
 function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = new Map()): ResourceSet {
   const faults: ResourceFault[] = [];
   let locatedLength = 0;

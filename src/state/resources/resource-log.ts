@@ -5,24 +5,24 @@ import type { ResourceChange } from './api.js';
 import type { ResourceSet, StoredResource } from './stored-resource.js';
 import type { Grace } from '../../host/data-owners.js';
 
-/** All keys of resources are below this path. See docs/decisions/0018-resources.md. */
+/** All registry keys of resources are below this path. See docs/decisions/0018-resources.md. */
 export const resourceRoot = '/resources';
-/** The key that names the commits. Writing it makes a commit visible. */
+/** The key that lists the commits. Writing it makes a commit visible. */
 export const headPath = '/resources/head';
 
-/** One commit. The first commit of a log may be the sum of many old commits. */
+/** One commit. The first commit of a log may be the merge of many old ones. */
 export interface LogCommit {
   readonly revision: number;
   readonly atMs: number;
   readonly note: string;
   readonly changes: readonly ResourceChange[];
-  /** The resources that it creates or changes. */
+  /** The resources that the commit creates or changes. */
   readonly resources: readonly StoredResource[];
-  /** The grace periods that it begins or purges. */
+  /** The grace periods that the commit begins or purges. */
   readonly graces?: readonly Grace[];
 }
 
-/** Names the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
+/** Refers to the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
 interface CommitName {
   readonly id: string;
   readonly parts: number;
@@ -40,31 +40,41 @@ export interface LogWrites {
   readonly head: string;
 }
 
-/** How new commits are encrypted. With `isForAll`, the stored ones that have another key or none are written again. */
+/** How new commits are encrypted. With `isForAll`, stored commits that have another key or none are also rewritten. */
 export interface Sealing {
   readonly keys: Pick<DataKeys, 'seal'>;
   readonly key: string;
   readonly isForAll?: boolean;
 }
 
-/** Gets the id of a resource. */
+/** Whether the resource with this id is to be erased from the history. */
 export type IsErased = (id: string) => boolean;
 
-/** A head has the format 2 only if a commit is encrypted. Older nodes then keep what they run, and write nothing. */
+/**
+ * The newest head format, written only if a commit is encrypted. Older nodes then keep running what they have, and
+ * write nothing.
+ */
 const format = 2;
-/** At most 300 KB in UTF-8, which every back end takes at its default settings. */
+/**
+ * Characters of a commit in one registry key. That is at most 300 KB in UTF-8, which every backend accepts by default.
+ */
 const partLength = 100_000;
-/** When the history has more parts, all but about half of them are merged into the first commit. */
+/**
+ * When the history reaches this many parts, the oldest commits are merged into the first one until about half remain.
+ */
 const historyPartsMax = 200;
-/** For one resource. Beyond it, a new grace period replaces the one before, because the oldest ones have the widest limits. */
+/**
+ * Limit on the grace periods of one resource. Beyond it a new one replaces the latest, because the oldest have the
+ * widest limits.
+ */
 const gracesMax = 250;
 
-/** The commits that one head names, and the resources that follow from them. It never changes. */
+/** The commits that one head lists, and the resources that result from them. Immutable. */
 export class ResourceLog {
   readonly commits: readonly LogCommit[];
   readonly revision: number;
   readonly resources: ResourceSet;
-  /** By the id of their resource, the oldest first. Some may have expired. */
+  /** Grace periods by resource id, oldest first. Some may have expired. */
   readonly graces: ReadonlyMap<string, readonly Grace[]>;
   readonly #named: readonly NamedCommit[];
 
@@ -87,7 +97,10 @@ export class ResourceLog {
     return resources;
   }
 
-  /** The log that these keys hold. Only new commits are parsed. Throws `incompatible` or `damaged`. */
+  /**
+   * Parses a log from registry keys, and reuses the commits that this log already has. Throws `incompatible` or
+   * `damaged`.
+   */
   read(keys: ReadonlyMap<string, string>, dataKeys?: Pick<DataKeys, 'open'>): ResourceLog {
     const text = keys.get(headPath);
     if (text === undefined) return new ResourceLog();
@@ -108,12 +121,15 @@ export class ResourceLog {
     }
   }
 
-  /** Says whether every commit is encrypted with this key. */
+  /** Whether every commit is encrypted with this key. */
   isSealedWith(key: string): boolean {
     return this.#named.every((named) => named.key === key);
   }
 
-  /** The keys that append a commit. `unique` keeps them apart from those of another writer. The resources that `isErased` names leave all earlier commits. */
+  /**
+   * Returns the writes that append a commit. `unique` keeps their paths apart from those of a concurrent writer. The
+   * resources that `isErased` selects are removed from all earlier commits.
+   */
   append(commit: LogCommit, unique: string, sealing?: Sealing, isErased: IsErased = () => false): LogWrites {
     const parts: [string, string][] = [];
     const store = (id: string, stored: LogCommit): CommitName => {
@@ -143,7 +159,10 @@ export class ResourceLog {
     return { parts, head: JSON.stringify({ format: isPlain ? 1 : format, commits }) };
   }
 
-  /** The keys that no head will name again: those of merged commits, and of writers that lost or died. */
+  /**
+   * Returns the paths that no head will refer to again: those of merged commits, and those of writers that lost a race
+   * or crashed.
+   */
   findUnused(paths: Iterable<string>): string[] {
     const used = new Set(this.#named.map(({ id }) => id));
     return [...paths].filter((path) => {
@@ -162,7 +181,10 @@ export class ResourceLog {
   }
 }
 
-/** Returns the commit itself if it has none of these resources. A note names the author, so it goes with the last change. */
+/**
+ * Removes the erased resources from a commit, or returns the same object if it has none. The note names the author, so
+ * it is erased along with the last change.
+ */
 function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
   const changes = commit.changes.filter(({ id }) => !isErased(id));
   const resources = commit.resources.filter(({ id }) => !isErased(id));
@@ -212,7 +234,7 @@ function readCommit(
 function cut(text: string): readonly string[] {
   const parts: string[] = [];
   for (let start = 0; start < text.length;) {
-    // The two halves of a surrogate pair stay together.
+    // Do not split a surrogate pair.
     const end = start + partLength + ((text.codePointAt(start + partLength - 1) ?? 0) > 0xffff ? 1 : 0);
     parts.push(text.slice(start, end));
     start = end;

@@ -2,7 +2,7 @@ import { declareGauge } from '../../io/metrics/declared-metric.js';
 
 /** The metrics of resources. */
 export const resourceMetrics = {
-  /** It is the same on all healthy nodes. */
+  /** The value is the same on all healthy nodes. */
   revision: declareGauge('scalebus_resources_revision', 'The last revision that this node has applied'),
   /** `starting`, `ready`, `failed`, `unused`. */
   states: declareGauge<'state'>('scalebus_resources', 'Resources that select this node, by state'),

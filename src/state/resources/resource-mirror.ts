@@ -11,32 +11,35 @@ import type { StateStore } from '../../io/storage/state-store.js';
 import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
 import { resourcesTable } from '../../host/data-owners.js';
 
-/** What the copy of the resources needs. */
 export interface MirrorDeps {
   readonly registry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly dataKeys: DataKeys;
-  /** Keeps the copy for a start without the registry. */
+  /** Persists the mirror, so that the node can start without the registry. */
   readonly store: StateStore | undefined;
 }
 
-/** A starting node waits this long for the registry. Then it uses the copy on its disk. */
+/** How long a starting node waits for the registry before it uses the resources stored on its disk. */
 const firstAnswerMs = 3000;
 const catchUpMs = 10_000;
 const watchAgainMs = 1000;
 const saveAgainMs = 2000;
 
-/** The copy of the resources on one node. It follows the registry. */
+/**
+ * A node's local replica of the resources. It watches their keys in the registry, parses them into a `ResourceLog`, and
+ * saves them to disk. If the keys cannot be read, it keeps the last good log and sets `fault`.
+ */
 export class ResourceMirror {
-  /** Called when `log` or `fault` may have changed. */
+  /** Notified when `log` or `fault` may have changed. */
   readonly changes: Listeners<void> = new Listeners();
   readonly #deps: MirrorDeps;
   readonly #keys = new Map<string, string>();
   #log = new ResourceLog();
   #fault: ClusterError | undefined;
-  /** The revision of the registry that the keys have; -1 before its first answer. */
+  /** The registry revision that `#keys` reflects, or -1 before the first event of the watch. */
   #seen = -1;
+  /** The registry revision of the head key, or 0 if it does not exist. Writes are conditional on it. */
   #headRevision = 0;
   #stopWatch: (() => void) | undefined;
   #saving = Promise.resolve();
@@ -51,12 +54,12 @@ export class ResourceMirror {
     return this.#log;
   }
 
-  /** Why the log may be old. */
+  /** The error because of which `log` may be stale. */
   get fault(): ClusterError | undefined {
     return this.#fault;
   }
 
-  /** Resolves when the registry has answered, or the stored copy is in use. */
+  /** Resolves when the registry has responded, or when the resources stored on disk are in use instead. */
   async start(): Promise<void> {
     const { clock, store, logger } = this.#deps;
     this.#watch();
@@ -74,7 +77,9 @@ export class ResourceMirror {
     });
   }
 
-  /** The log with every commit that was confirmed before this call, and the registry's revision of its head. */
+  /**
+   * Resolves with a log that has every commit confirmed before this call, and with the registry revision of its head.
+   */
   async current(): Promise<{ readonly log: ResourceLog; readonly headRevision: number }> {
     const { registry, clock } = this.#deps;
     const head = await registry.get(headPath).catch((error: unknown) => Promise.reject(explainAbsence(error)));
@@ -90,14 +95,17 @@ export class ResourceMirror {
     return { log: this.#log, headRevision: this.#headRevision };
   }
 
-  /** Says whether the registry and the copy have only commits with this key. Throws why the log may be old. */
+  /**
+   * Whether both the registry and the local disk have only commits that are encrypted with this key. Rejects with
+   * `fault` if that is set.
+   */
   async isSealedWith(key: string): Promise<boolean> {
     await this.#saving;
     if (this.#fault !== undefined) throw this.#fault;
     return this.#seen >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
   }
 
-  /** See `ResourceLog.findUnused`. */
+  /** Returns the registry keys that are safe to delete, or none while the log may be stale. */
   findUnused(): string[] {
     return this.#fault === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
   }
@@ -135,14 +143,14 @@ export class ResourceMirror {
       if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
     }
     this.#seen = event.revision;
-    // A deleted part may have secrets as plain text, so it leaves the copy at once.
+    // A deleted part may contain plain-text secrets, so remove it from the disk immediately.
     const matters = changes.some((change) => change.path === headPath || !('value' in change));
     if (!isSnapshot && this.#fault === undefined && !matters) return;
     this.#read();
     if (this.#fault === undefined) this.#save(new Map(this.#keys), true);
   }
 
-  /** Tries until the disk takes these keys, or there are newer ones. */
+  /** Saves the keys to disk, and retries until that succeeds or newer keys supersede them. */
   #save(keys: ReadonlyMap<string, string>, isFirstTry: boolean): void {
     const { store, clock, logger } = this.#deps;
     if (store === undefined) return;
@@ -182,7 +190,10 @@ export class ResourceMirror {
   }
 }
 
-/** This node has known a registry. The usual advice, to start a new one, would delete all resources. */
+/**
+ * Replaces the `not-found` error, whose default advice is to start a new registry. This node has known one, so that
+ * would delete all resources.
+ */
 function explainAbsence(error: unknown): ClusterError {
   const known = ClusterError.from(error, 'internal');
   if (known.code !== 'not-found') return known;
@@ -192,7 +203,10 @@ function explainAbsence(error: unknown): ClusterError {
   );
 }
 
-/** New parts, then the head, then the deletions: the copy is complete after a crash at any point. A part never changes. */
+/**
+ * Writes the new parts, then the head, then the deletions, so that the stored log is complete after a crash at any
+ * point. Parts are immutable.
+ */
 async function save(store: StateStore, keys: ReadonlyMap<string, string>): Promise<void> {
   const table = createExemptTable(store, resourcesTable);
   const added = [...keys.keys()].filter((path) => path !== headPath && !table.has(path));

@@ -10,31 +10,41 @@ import { LocalResource } from './local-resource.js';
 import { sortByNeeds } from './sort-by-needs.js';
 import { isSelected, type ResourceSet, type SelectableNode } from './stored-resource.js';
 
-/** What running resources needs. */
 export interface RunnerDeps {
   readonly self: SelectableNode;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly startup: Pick<Startup, 'parts'>;
   readonly findKind: (id: string) => ResourceKind | undefined;
-  /** Listeners stay unused, because some of them dial devices and other brokers. */
+  /** If true, listeners are not started, because some of them dial devices and other brokers. */
   readonly isIsolated?: boolean;
-  /** See `LocalDeps.forgotten`. */
+  /**
+   * Ids of resources that nobody deleted, but that are missing from a new registry. They stop without losing their
+   * data.
+   */
   readonly forgotten: ReadonlySet<string>;
   readonly target: () => { readonly revision: number; readonly resources: ResourceSet };
 }
 
 const stages: readonly ResourceStage[] = ['settings', 'storage', 'work', 'listener'];
 
-/** Moves this node to the newest revision, one resource after the other. It never waits for another node. */
+/**
+ * Brings this node to the newest revision of the resources. It never waits for another node.
+ *
+ * Each `refresh` causes a pass, and passes never overlap. A pass first stops removed resources in reverse order, and
+ * then starts or updates the others one at a time, by stage and dependencies. A resource waits until those that it
+ * needs are ready. A listener also waits for the parts of the node, and for resources that are still starting. A timer
+ * runs another pass when a failed resource is due for a retry.
+ */
 export class ResourceRunner {
-  /** Called after each pass over the resources. */
+  /** Notified after each pass over the resources. */
   readonly changes: Listeners<void> = new Listeners();
   readonly #deps: RunnerDeps;
-  /** In the order of their start. */
+  /** The resources on this node by id, in start order. */
   #locals = new Map<string, LocalResource>();
   #revision = 0;
   #passes: Promise<void> | undefined;
+  /** Whether another pass is needed. */
   #isDue = false;
   #isStopped = false;
   #hasTriedListeners = false;
@@ -49,7 +59,10 @@ export class ResourceRunner {
     return this.#revision;
   }
 
-  /** Each listener has started or failed, or needs a resource that will not start soon. Later revisions do not change it. */
+  /**
+   * Whether each listener has started, has failed, or needs a resource that will not start soon. Once true, it stays
+   * true.
+   */
   get hasTriedListeners(): boolean {
     return this.#hasTriedListeners;
   }
@@ -58,12 +71,15 @@ export class ResourceRunner {
     return Array.from(this.#locals.values(), ({ state }) => state);
   }
 
-  /** Like `states`, with the troubles of running resources. Those change without a pass. */
+  /** Like `states`, but including the runtime problems of running resources, which change without a pass. */
   shownStates(): readonly ResourceState[] {
     return Array.from(this.#locals.values(), ({ shownState }) => shownState);
   }
 
-  /** To call when resources, kinds or parts of the node have changed. Resolves when everything was tried. */
+  /**
+   * Schedules a pass. Call it when resources, kinds or parts of the node have changed. Resolves when everything has
+   * been attempted.
+   */
   refresh(): Promise<void> {
     this.#isDue = true;
     this.#passes ??= outsideCalls(() => this.#runPasses());
@@ -110,13 +126,19 @@ export class ResourceRunner {
     if (retryAt !== undefined) this.#cancelRetry = clock.setTimer(retryAt, () => void this.refresh());
   }
 
-  /** For the end of a pass. A part that has changed during the pass has made another one due. */
+  /**
+   * Whether a listener may still start soon, as of the end of a pass. A part that changed during the pass has set
+   * `#isDue`.
+   */
   #mayOpenListener(starting: ResourceState | undefined): boolean {
     if (this.#isDue || this.#deps.startup.parts().some(({ state }) => state !== 'ready')) return true;
     return starting !== undefined && [...this.#locals.values()].some(isStartingListener);
   }
 
-  /** Returns the time of the next try. A resource that waits for another one has none. */
+  /**
+   * Applies one resource if it is due, and returns the time of its next attempt. A resource that waits for another one
+   * has none.
+   */
   async #step(local: LocalResource, starting: ResourceState | undefined): Promise<MonotonicMs | undefined> {
     const obstacle = this.#findObstacle(local, starting);
     if (obstacle !== undefined) {
@@ -127,7 +149,7 @@ export class ResourceRunner {
     return local.dueAt;
   }
 
-  /** What stops comes first, so that its ports and names are free. */
+  /** Returns the resources in the order of this pass. Removed ones come first, to free their ports and names. */
   #plan(resources: ResourceSet): readonly LocalResource[] {
     const { self, clock, logger, findKind, forgotten } = this.#deps;
     const deps = { clock, logger, forgotten, onLate: () => void this.refresh() };
@@ -153,7 +175,7 @@ export class ResourceRunner {
     }
   }
 
-  /** A needed resource that does not select this node is no obstacle. */
+  /** Returns what a resource must wait for. A dependency that does not select this node is ignored. */
   #findObstacle({ kind, needs }: LocalResource, starting: ResourceState | undefined): ResourceState | undefined {
     if (kind === undefined) return undefined;
     const needed = needs.flatMap((id) => this.#locals.get(id)?.state ?? []).find(({ state }) => state !== 'ready');

@@ -7,13 +7,16 @@ import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { documentsOf, type Reading } from './source-documents.js';
 import { toResourceId } from './tenant-documents.js';
 
-/** The YAML of a resource as it is stored, and as people see it. */
+/** The YAML of a resource as it is stored, and as it is shown with its secrets hidden. */
 export interface KnownText {
   readonly stored: string;
   readonly shown: string;
 }
 
-/** Puts the stored value in place of each `!hidden`. One without a certain place in the stored document stays, and is then refused as a mistake. */
+/**
+ * Replaces each `!hidden` with the stored value. If there is no unambiguous counterpart in the stored document, the tag
+ * stays and fails validation later.
+ */
 export async function restoreHidden(
   source: ResourceSource,
   find: (id: string) => Promise<KnownText | undefined>,
@@ -51,17 +54,20 @@ async function parseFirst(text: string, { pause }: Reading): Promise<YamlDocumen
 function rangeWithTag(value: Scalar, text: string): Range {
   const [start, end] = rangeOf(value, text);
   const tagAt = text.lastIndexOf('!hidden', start);
-  // An empty value stands after the spaces that follow its tag. A comment needs those.
+  // An empty value starts after the spaces that follow its tag. Keep those, because a trailing comment needs them.
   return [tagAt, start >= end ? tagAt + '!hidden'.length : end];
 }
 
-/** The id that a document will have, unless it has a mistake. `tenant` is that of its source. */
+/** Returns the id that a document will have if it is valid. `tenant` is the tenant of its source. */
 export function idOf({ tree }: YamlDocument, tenant: string | undefined): string {
   const [kind = '', name = '', named] = ['kind', 'name', 'tenant'].map((one) => textOf(tree.get(one, true)));
   return toResourceId({ kind, name, tenant: named === '' ? undefined : named }, tenant);
 }
 
-/** It follows no alias, because nothing has limited their number yet. */
+/**
+ * Finds the `!hidden` values and their paths. It does not follow aliases, because their number has not been limited
+ * yet.
+ */
 function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scalar])[] {
   const found: (readonly [FieldPath, Scalar])[] = [];
   const path: (string | number)[] = [];
@@ -80,7 +86,10 @@ function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scal
   return found;
 }
 
-/** Items of a list have no names. A secret must not go to the server of its neighbour when an item is added, removed or moved. */
+/**
+ * Maps a path in the given document to one in the stored document. List items have no names, and a secret must not be
+ * sent to a neighboring item's server after items were added, removed or moved.
+ */
 function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath): FieldPath | undefined {
   const result: (string | number)[] = [];
   for (const [at, step] of path.entries()) {
@@ -96,7 +105,10 @@ function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath)
   return result;
 }
 
-/** An item is the one old item that looks the same. If there is none, it was edited: that is certain only while all others keep their places. */
+/**
+ * Returns the old index of a list item. If no item has moved, that is the same index, even if the item was edited.
+ * Otherwise exactly one old item must be identical to it.
+ */
 function findItem(items: readonly string[], old: readonly string[], index: number): number | undefined {
   const known = new Set(old);
   const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !known.has(item));
@@ -112,7 +124,10 @@ function nodeAt(document: YamlDocument, path: FieldPath | undefined): unknown {
   return node;
 }
 
-/** As it was typed, so that a text which is given back unchanged changes nothing. Where that would mean something else in its new place, in quotes. */
+/**
+ * Formats a stored value as it was typed, so that reapplying unchanged YAML changes nothing. If that could mean
+ * something else in its new position, it is quoted.
+ */
 function write(old: Scalar, stored: string, given: string, [start, end]: Range): string {
   const [from, to] = rangeOf(old, stored);
   const typed = stored.slice(from, to);
@@ -125,7 +140,7 @@ function lineBefore(text: string, offset: number): string {
   return text.slice(text.lastIndexOf('\n', offset - 1) + 1, offset);
 }
 
-/** `!hidden` and `!hidden secret` are the same. */
+/** A JSON replacer that makes `!hidden` and `!hidden secret` compare equal. */
 function withoutHiddenText(_name: string, value: unknown): unknown {
   return value === 'secret' ? '' : value;
 }

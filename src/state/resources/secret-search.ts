@@ -3,17 +3,20 @@ import { createYield } from '../../base/time/turns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import { type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
-/** What the search needs. `show` gives the text of a resource with its secrets hidden. */
+/** `show` returns the YAML of a resource with its secrets hidden. */
 export interface SearchDeps {
   readonly keys: DataKeys;
   readonly clock: Clock;
   readonly show: (resource: StoredResource) => Promise<string>;
 }
 
-/** Without one of these words no document has a secret, and it need not be parsed. */
+/** A document that matches none of these words has no secret, and need not be parsed. */
 const maybeSecret = /key|passw|passphrase|pwd|secret|token|auth|cookie|credential|headers|:\/\//i;
 
-/** Returns a function that makes a node without a data key warn, once a resource has a secret. It looks at each resource once. */
+/**
+ * Returns a function that makes a node without a data key warn once a resource contains a secret. It checks each
+ * resource only once.
+ */
 export function createSecretSearch({ keys, clock, show }: SearchDeps): (resources: ResourceSet) => Promise<void> {
   const seen = new WeakSet<StoredResource>();
   return async (resources) => {

@@ -1,6 +1,6 @@
 /**
- * Moves each item behind the items that it needs, and otherwise keeps the order. Unknown needs are ignored. `onCycle` gets the ids of items
- * that need each other.
+ * Sorts topologically: each item comes after those that it needs, and otherwise the order is preserved. Unknown needs
+ * are ignored. `onCycle` is called with the ids of each dependency cycle.
  */
 export function sortByNeeds<Item extends { readonly needs: readonly string[] }>(
   items: ReadonlyMap<string, Item>,

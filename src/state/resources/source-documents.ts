@@ -4,20 +4,28 @@ import { ClusterError } from '../../base/errors.js';
 import type { ResourceSource } from './api.js';
 import { tenantLimits } from './tenant-documents.js';
 
-/** How a node reads files that somebody has sent. A command that reads its own files needs neither. */
+/**
+ * Limits and scheduling for a node that parses files from a client. A command that reads its own files needs none of
+ * them.
+ */
 export interface Reading {
-  /** The limits for a file without a tenant. */
+  /** The parser limits for a file without a tenant. */
   readonly limits?: YamlLimits;
-  /** Lets the node do other work. */
+  /** Yields to the event loop. */
   readonly pause?: () => Promise<void>;
-  /** See `withYaml`. */
+  /** Parses the YAML in time slices and then calls `use`, which can parse it again at no cost. See `withYaml`. */
   readonly withYaml?: <Result>(text: string, use: () => Result) => Promise<Result>;
 }
 
-/** Twice as many as a cluster takes, because empty ones count too. */
+/**
+ * Limit on the documents in one file. It is twice the cluster's limit on resources, because empty documents count too.
+ */
 const documentsMax = 20_000;
 
-/** The documents of a file, with pauses before, within and after each. Throws `too-large` at the first one beyond the limits. */
+/**
+ * Yields the documents of a file, pausing before, during and after each. Throws `too-large` at the first one beyond the
+ * limits.
+ */
 export async function* documentsOf(
   { file, text, tenant }: ResourceSource,
   { limits, pause }: Reading,

@@ -45,7 +45,7 @@ import { followGraces } from './follow-graces.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
 import { beforeTag, gracesTag, variablesTag } from './api/legacy-routing.js';
 
-/** The options of the node that resources read. */
+/** The node options that the resources feature reads. */
 export interface ResourcesHostOptions {
   readonly access: LiveAccess;
   readonly resources: { readonly codeKey?: string };
@@ -53,7 +53,7 @@ export interface ResourcesHostOptions {
 
 const commitFields = fields({ dryRun: boolean(), purge: boolean() });
 
-/** Connects the copy of the resources, the runner, the kinds and the service of a running node. */
+/** Wires up the mirror, the runner, the editor, the kinds and the service on a running node. */
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
   const findCommitMs = (): number | undefined => mirror.log.commits.at(-1)?.atMs;
@@ -110,7 +110,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const tenantDeps = { host: node, mirror, runner, editor };
   const usage = new UsageRecorder(tenantDeps);
   serve({ node, runner, mirror }, editor, checker, new NodeTenants(tenantDeps, digest));
-  // As a module, not as a feature: rules and listeners use later features, so they must stop before those.
+  // Stop as a module rather than as a feature: rules and listeners use later features, so they must stop before those.
   parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
   return {
     commands: { ...createCommands(node, editor), define },
@@ -184,7 +184,10 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
   };
 }
 
-/** Callers get the editor, not the commands: they must not read the files of this node, or sign with its code key. */
+/**
+ * Registers the resource service. It calls the editor rather than the commands, because remote callers must not read
+ * this node's files or sign with its code key.
+ */
 function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerDeps, tenants: NodeTenants): void {
   const node = hostOf(sources.node);
   concernsOf(node).addCheck(() => findFailures(sources), 'resource');

@@ -3,28 +3,37 @@ import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection } from './api.js';
 import { findTenant } from '../../base/tenant-names.js';
 
-/** A document as the registry keeps it. See docs/reference/formats.md. */
+/** A document as it is stored in the registry. See docs/reference/formats.md. */
 export interface StoredResource {
   /** `kind/name`. */
   readonly id: string;
-  /** The revision of its last change; 0 before the commit. */
+  /** The revision of the last change, or 0 before the commit. */
   readonly revision: number;
   readonly nodes: NodeSelection;
   readonly needs: readonly string[];
-  /** The YAML. Read it by `sourceOf`. */
+  /** The YAML, or a stand-in for it. Read it with `sourceOf`. */
   readonly source: string;
-  /** The YAML of a document that names variables or belongs to a tenant. Its `source` is then a text that older nodes refuse. */
+  /**
+   * The YAML of a document that uses variables or belongs to a tenant. `source` is then a stand-in that older nodes
+   * reject.
+   */
   readonly sourceWithVariables?: string;
   readonly files: Readonly<Record<string, ResourceFile>>;
-  /** A hash of fields and files. Comments, layout, `nodes` and `needs` do not count, so a change of them restarts nothing. */
+  /**
+   * A hash of the fields and files. Comments, layout, `nodes` and `needs` are excluded, so changing them restarts
+   * nothing.
+   */
   readonly digest: string;
-  /** Only for an account whose owner has set its password. */
+  /** Set for an account whose owner has chosen its password. */
   readonly chosenPassword?: ChosenPassword;
-  /** Only for a tenant that can do nothing. */
+  /** Set for a tenant that is suspended or being removed. */
   readonly phase?: TenantPhase | undefined;
 }
 
-/** Two hashes: of the password that the owner of an account has chosen, and of what its document gave before. */
+/**
+ * Two hashes: that of the password which an account's owner has chosen, and that of the one which its document had
+ * before.
+ */
 export interface ChosenPassword {
   readonly hash: string;
   readonly replaces: string;
@@ -33,13 +42,13 @@ export interface ChosenPassword {
 /** Resources by id, in the order of their creation. */
 export type ResourceSet = ReadonlyMap<string, StoredResource>;
 
-/** What a selection looks at. */
+/** The properties of a node that a `NodeSelection` matches. */
 export interface SelectableNode {
   readonly name: string;
   readonly tags?: Readonly<Record<string, string>>;
 }
 
-/** Says whether a resource belongs on a node. */
+/** Whether a resource should run on a node. */
 export function isSelected({ nodes }: StoredResource, { name, tags = {} }: SelectableNode): boolean {
   if ('names' in nodes) return nodes.names.includes(name);
   return Object.entries(nodes.tags).every(([tag, value]) => tags[tag] === value);
@@ -55,12 +64,12 @@ export function tenantOf(id: string): string | undefined {
   return findTenant(id.slice(id.indexOf('/') + 1));
 }
 
-/** A filter is a kind, its plural, or an id. */
+/** Whether an id matches a filter, which is a kind, its plural, or an id. */
 export function matchesFilter(id: string, filter: string | undefined): boolean {
   return filter === undefined || [id, kindOf(id), `${kindOf(id)}s`].includes(filter);
 }
 
-/** Says whether writing `next` would change nothing. */
+/** Whether writing `next` would change nothing. */
 export function isSameResource(known: StoredResource | undefined, next: StoredResource): boolean {
   return known?.digest === next.digest && known.phase === next.phase && sourceOf(known) === sourceOf(next);
 }
@@ -70,14 +79,23 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
   return sourceWithVariables;
 }
 
-/** Whether the fields name a variable in a form that older nodes would take as the secret itself. A config has no secrets. */
+/**
+ * Whether the fields use a variable in a form that older nodes would take for the literal secret. A config has no
+ * secrets.
+ */
 export function namesVariables(id: string, texts: unknown): boolean {
   const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
   return kindOf(id) !== 'config' && forms.test(JSON.stringify(texts));
 }
 
-/** Older nodes fail at an alias without an anchor, whatever the kind is, and they report its name as the reason. */
+/**
+ * Stand-in for a document that uses variables. Older nodes fail on an alias without an anchor, whatever the kind, and
+ * report its name as the reason.
+ */
 export const sourceForOlderNodes = 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n';
 
-/** The same for a document of a tenant, which an older node would run with all rights. */
+/**
+ * Stand-in for a tenant's document, which an older node would run with all permissions. It fails like
+ * `sourceForOlderNodes`.
+ */
 export const tenantSourceForOlderNodes = 'tenant: *upgrade-this-node-to-run-the-resources-of-tenants\n';

@@ -47,10 +47,12 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
   isLocal: true,
 };
 
-/** The nodes go on waiting after the caller has gone. */
+/** Limit on a tenant's wait, because the nodes keep waiting even after the caller has gone. */
 const waitMsMax = 300_000;
 
-/** `status` for a tenant: how its own resources are on each node, its own warnings, and nothing about the nodes. */
+/**
+ * `status` for a tenant: the state of its own resources on each node and its own warnings, but nothing about the nodes.
+ */
 export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
   input: ({ revision, waitMs = 0 }, tenant) => {
     if (revision === undefined) return {};
@@ -81,7 +83,7 @@ function findOwnReport(
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
   checkTenantSources(sources);
-  // A tenant gets no revisions, so it must not guess them either.
+  // Revisions are hidden from tenants. Convert numbers to strings, so that a tenant cannot probe for them.
   const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
     Object.fromEntries(Object.entries(before).map(([id, seen]) => [toOwnId(tenant, id), String(seen)]));
   const options = readCommitOptions(sources);
@@ -100,7 +102,7 @@ function toOwnId(tenant: string, given: string): string {
   throw new ClusterError('not-found', `there is no resource ${given}: give kind/name`);
 }
 
-/** The revision counts the commits of all tenants, so a tenant gets 0. */
+/** Converts a commit to the tenant's view. The revision counts the commits of all tenants, so it is reported as 0. */
 function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
   const warnings = commit.warnings && { warnings: toOwnRows(commit.warnings, tenant) };
   return withRealCommit(

@@ -4,7 +4,10 @@ import { optionError } from '../../base/option-checks.js';
 import { findTenant, tenantName, toClusterName } from '../../base/tenant-names.js';
 import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
 
-/** The kinds that keep tenants apart. A tenant can have no other. In a document of another kind, `tenant` is a field of that kind. */
+/**
+ * The kinds that isolate tenants, which are the only ones that a tenant can have. In a document of any other kind,
+ * `tenant` is an ordinary field.
+ */
 export const tenantKinds: ReadonlySet<string> = new Set([
   'account',
   'role',
@@ -16,21 +19,23 @@ export const tenantKinds: ReadonlySet<string> = new Set([
   'rollout',
 ]);
 
-/** The common fields of a document that decide its id. */
+/** The common fields that determine the id of a document. */
 export interface DocumentNames {
   readonly kind: string;
   readonly name: string;
   readonly tenant: unknown;
 }
 
-/** The id of a document. All documents of a source with a tenant belong to that tenant. */
+/**
+ * Returns the id of a document. If the source has a tenant (`ofSource`), all of its documents belong to that tenant.
+ */
 export function toResourceId({ kind, name, tenant: named }: DocumentNames, ofSource: string | undefined): string {
   const tenant = ofSource ?? (tenantKinds.has(kind) && typeof named === 'string' ? named : undefined);
-  // A kind with a slash is refused later. Until then it must not name the resource of somebody else.
+  // A kind with a slash is rejected later. Until then it must not yield the id of somebody else's resource.
   return `${kind.replaceAll('/', '')}/${toClusterName(tenant, name)}`;
 }
 
-/** Throws `invalid-options` if a document claims a tenant, or a name, that it cannot have. */
+/** Throws `invalid-options` if a document claims a kind, a name or a tenant that it cannot have. */
 export function checkTenant({ kind, name, tenant }: DocumentNames, ofSource: string | undefined): void {
   if (ofSource !== undefined && !tenantKinds.has(kind)) {
     throw optionError('kind', `give a kind that a tenant can have: ${[...tenantKinds].join(', ')}`, kind);
@@ -43,12 +48,15 @@ export function checkTenant({ kind, name, tenant }: DocumentNames, ofSource: str
   }
 }
 
-/** An id or a filter `kind/name` as a tenant wrote it, in the cluster. A kind alone stays as it is. */
+/** Converts a tenant's `kind/name` id or filter to its cluster-wide form. A bare kind is unchanged. */
 export function toClusterId(tenant: string, id: string): string {
   return id.replace('/', `/${toClusterName(tenant, '')}`);
 }
 
-/** Each node keeps all resources in memory, a rule with its whole tree. A document is read in one step, which must not hold up other tenants. */
+/**
+ * Quotas of one tenant. Each node holds all resources in memory, including the whole tree of each rule. A document is
+ * read in one step, which must not delay other tenants.
+ */
 export const tenantLimits = {
   resourcesMax: 200,
   lengthMax: 250_000,
@@ -57,17 +65,20 @@ export const tenantLimits = {
 
 const { resourcesMax, lengthMax } = tenantLimits;
 
-/** Each change of an alarm is a call to each receiver, and a storm must not hold up other tenants. `apply` refuses more. */
+/**
+ * Limit on a tenant's receivers. Each alarm change calls every receiver, and an alarm storm must not delay other
+ * tenants.
+ */
 const tenantReceiversMax = 16;
 
-/** Throws `too-large` if a tenant sends more at once than it can store. */
+/** Throws `too-large` if a tenant sends more in one request than it can store. */
 export function checkTenantSources(sources: readonly { readonly text: string }[]): void {
   const length = sources.reduce((sum, { text }) => sum + text.length, 0);
   if (sources.length <= resourcesMax && length <= lengthMax) return;
   throw new ClusterError('too-large', `a tenant can send ${resourcesMax} files with ${lengthMax} characters`);
 }
 
-/** Throws `too-large` if a tenant would have more than its quota of the resources. */
+/** Throws `too-large` if a tenant would exceed its quota of resources. */
 export function checkTenantShares(resources: ResourceSet): void {
   const shares = new Map<string, { count: number; length: number; histories: number; receivers: number }>();
   for (const resource of resources.values()) {

@@ -8,7 +8,10 @@ import { registry } from '../registry/feature.js';
 import { tokenFolder } from './api/token-folder.js';
 import { ledgerOf } from './tenants/usage-ledger.js';
 
-/** The usage of tenants, their view of the audit log, and their API tokens. A later account with the same name and key would make these valid again. */
+/**
+ * Finds the tenant data that this feature owns, for counting and removal: usage records, views of the audit log, and
+ * API tokens. Leftover tokens would become valid again for a later account with the same name and key.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const [ledger, audit] = [ledgerOf(host), auditOf(host)];
@@ -25,14 +28,17 @@ export function extend(host: FeatureHost): TenantPart {
   };
 }
 
-/** A user in the options of a console can have an `@` too. Only the token of a resource has a `mark`. */
+/**
+ * Returns the tenant that owns an API token. A user from a console's options can also have `@` in its name, so this
+ * requires `mark`, which only the tokens of account resources have.
+ */
 function findOwner(text: string): string | undefined {
   try {
     const token: unknown = JSON.parse(text);
     const user = readField(token, 'user');
     return typeof user === 'string' && readField(token, 'mark') !== undefined ? readLoginName(user).tenant : undefined;
   } catch {
-    // Such a key admits nobody, and belongs to no tenant.
+    // A malformed token admits nobody, and belongs to no tenant.
     return undefined;
   }
 }

@@ -3,8 +3,11 @@ import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf } from './stored-resource.js';
 
 /**
- * Reports must not wait for a bridge or rule that was deleted. Its nodes see to that, but they may all be away. So every node does it too.
- * One that a new registry lacks was deleted by nobody, so it still counts and keeps its state. `forgotten` gets the ids of these.
+ * Removes deleted bridges and rules from the sinks, so that reports do not wait for them. Their own nodes do this too,
+ * but may all be down, so every node does it.
+ *
+ * A resource that is merely missing from a new registry was not deleted, so it remains a sink and keeps its state. Its
+ * id is added to `forgotten`.
  */
 export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: Set<string>): void {
   let known = mirror.log;

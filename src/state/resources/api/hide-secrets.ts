@@ -6,22 +6,26 @@ import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
 
-/** What people see in place of a secret. Given back to `apply`, it keeps the stored value. */
+/** The placeholder that is shown instead of a secret. If it is passed back to `apply`, the stored value is retained. */
 export const hiddenText = '!hidden secret';
 
-/** Tokens, or steps of paths, that take some milliseconds. */
+/** Number of tokens or path steps to process between pauses, which takes a few milliseconds. */
 const stepsPerSlice = 4000;
 
-/** The YAML of a resource for people. `fields` is the declaration of its kind, if this node has one. */
+/**
+ * Returns the YAML of a resource with its secrets hidden. `fields` is the declaration of its kind, if this node has
+ * one.
+ */
 export function showResource(resource: StoredResource, fields?: Field): Sliced<string> {
-  // Without the mark, an older node has stored the document, and its placeholders are the secrets themselves. Rules always refused those.
+  // Without `sourceWithVariables`, an older node stored the document, so its placeholders are literal secrets. Rules
+  // never accepted those.
   const namesVariables = resource.sourceWithVariables !== undefined || kindOf(resource.id) === 'rule';
   return hideSecrets(sourceOf(resource), fields, namesVariables);
 }
 
 /**
- * Hides each value that `fields` declares a secret. Where nothing is declared, as in a config, names and the form of a URL are all that is left
- * to go by. Comments that assign a secret are hidden too.
+ * Hides each value that `fields` declares as a secret. Undeclared values, as in a config, are judged by their field
+ * names and by credentials in URLs. Comments that assign a secret are hidden too.
  */
 export function* hideSecrets(source: string, fields: Field | undefined, namesVariables = true): Sliced<string> {
   const [document] = parseYaml(source);
@@ -51,13 +55,13 @@ function isSecret(fields: Field | undefined, path: FieldPath, text: string): boo
   return secrecy === 'undeclared' && names.some((name) => secretName.test(name)) && !placeName.test(names.at(-1) ?? '');
 }
 
-/** An address is declared a secret for its login, its query or the path of a webhook. Without those it has none. */
+/** Whether an address that is declared as a secret can be shown, because it has no login, query or webhook path. */
 function isOpenAddress(name: string, text: string): boolean {
   if (!/(?:servers?|url|webhook|database)$/.test(name)) return false;
   return /^https?:/i.test(text) ? /^\w+:\/\/[\w.:[\]-]+\/?$/.test(text) : /^(?:[\w:+-]+\/\/)?[\w.:,/[\]-]+$/.test(text);
 }
 
-/** The name of a variable is no secret. */
+/** Matches a value that only refers to a variable, whose name is not a secret. */
 const onlyVariable = /^(?:Bearer |Basic )?\$\{\w+\}$/;
 const secretName = /(?:key|password|passwordhash|passphrase|pwd|secret|token|auth|authorization|cookie|credential)s?$/;
 const placeName = /^(?:env|file)$/;
@@ -66,14 +70,14 @@ const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,3
 const assignsSecret =
   /(?:key|password|passphrase|pwd|secret|token|authorization)s?(?: is| was| ?[:=]) ?\S|:\/\/[^/@ ]{1,200}@/i;
 
-/** People keep an old password in a comment. */
+/** Hides comments that appear to contain a secret, because people leave old passwords there. */
 function* hideComments(source: string): Sliced<string> {
   const isFull = countSteps(stepsPerSlice);
   if (!source.includes('#')) return source;
   let result = '';
   let isText = false;
   for (const token of new Lexer().lex(source)) {
-    // The lexer adds marks of its own. One says that a text follows, which may begin with `#`.
+    // The lexer inserts control tokens. U+001F announces a scalar, which may begin with `#`.
     const isSecretComment = !isText && token.startsWith('#') && assignsSecret.test(token);
     if (!lexerMarks.has(token)) result += isSecretComment ? '# hidden' : token;
     isText = token === '\u001F';
@@ -84,7 +88,7 @@ function* hideComments(source: string): Sliced<string> {
 
 const lexerMarks: ReadonlySet<string> = new Set(['\u0002', '\u0018', '\u001F']);
 
-/** Each value with its path. A value with an anchor comes again for each alias. */
+/** Yields each scalar with its path. An anchored value is yielded again for each alias. */
 export function* scalarsOf(
   document: YamlDocument,
   node: unknown = document.tree.contents,
@@ -98,16 +102,16 @@ export function* scalarsOf(
   }
 }
 
-/** A part of a text, from its first offset to the one after it. */
+/** A range of string offsets. `end` is exclusive. */
 export type Range = readonly [start: number, end: number];
 
-/** Where a value stands. A block ends with a line break, which is not part of it. */
+/** Returns the range of a value, without the line break that ends a block scalar. */
 export function rangeOf({ range }: Pick<Scalar, 'range'>, text: string): Range {
   const [start = 0, end = 0] = range ?? [];
   return [start, text[end - 1] === '\n' ? end - 1 : end];
 }
 
-/** Replaces parts of a text, which do not overlap. */
+/** Replaces ranges of a string. They must not overlap. */
 export function replaceRanges(text: string, parts: readonly (readonly [Range, string])[]): string {
   let result = '';
   let done = 0;

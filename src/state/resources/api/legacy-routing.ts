@@ -1,22 +1,25 @@
-/** Keeps requests from nodes that would misread them: up to release 0.2.0 for grace periods, and up to 23bcc59 for variables and `before`. */
+/**
+ * Routes requests away from nodes that would misread them: up to release 0.2.0 for grace periods, and up to release
+ * 23bcc59 for variables and `before`.
+ */
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { ClusterError } from '../../../base/errors.js';
 import { byMethod, byTag, findCapable, findLacking } from '../../../host/capabilities.js';
 import type { ResourceSource } from '../api.js';
 
-/** The tag of an instance that reads variables in secrets. Older nodes lack it. */
+/** Tag of a service instance that resolves variables in secrets. */
 export const variablesTag = 'reads-variables';
 
-/** The tag of an instance that compares `before` of a source. Older nodes lack it. */
+/** Tag of a service instance that checks the `before` of a source. */
 export const beforeTag = 'compares-before';
 
-/** The tag of an instance that keeps grace periods, and knows `CommitOptions`. Older nodes lack it. */
+/** Tag of a service instance that supports grace periods and `CommitOptions`. */
 export const gracesTag = 'keeps-graces';
 
 /** Lists the instances of the resource service. */
 export type Instances = () => Promise<readonly ServiceInstance[]>;
 
-/** The nodes of these instances. Throws `incompatible` unless all keep grace periods. */
+/** Returns the nodes of these instances. Throws `incompatible` unless all support grace periods. */
 export function requireGraces(all: readonly ServiceInstance[]): readonly string[] {
   if (all.length > 0 && findLacking(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
@@ -24,12 +27,15 @@ export function requireGraces(all: readonly ServiceInstance[]): readonly string[
   });
 }
 
-/** An older node lacks the method. */
+/** Returns the nodes that have the `test` method. Throws `incompatible` if there are none. */
 export async function findAbleToTest(_sources: unknown, instances: Instances): Promise<readonly string[]> {
   return requireNodes(findCapable(await instances(), byMethod('test')), 'test a connection');
 }
 
-/** An older node would ignore `before`. A node that compares it also reads variables. */
+/**
+ * Returns the nodes that can apply these sources, or `undefined` if any node can. An older node would ignore `before`.
+ * A node that checks it also resolves variables.
+ */
 export async function findAbleToCompare(
   sources: readonly ResourceSource[],
   instances: Instances,
@@ -40,7 +46,10 @@ export async function findAbleToCompare(
   return requireNodes(findCapable(all, byTag(beforeTag)), 'check that a resource is unchanged');
 }
 
-/** An older node would store a placeholder as the secret itself, and send it to the server. */
+/**
+ * Returns the nodes that can read these sources, or `undefined` if any node can. An older node would store a
+ * placeholder as the literal secret, and send it to the server.
+ */
 export async function findAbleToRead(
   sources: readonly ResourceSource[],
   instances: Instances,

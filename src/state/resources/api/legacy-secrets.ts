@@ -1,4 +1,4 @@
-/** For nodes up to release 23bcc59, which read no variables in secrets. */
+/** Compatibility with nodes up to release 23bcc59, which do not resolve variables in secrets. */
 import { isRecord } from '../../../config/faults.js';
 import { isPlainSecret } from '../../../config/secret-text.js';
 import { simplify } from '../../../config/similar-names.js';
@@ -9,8 +9,8 @@ import { kindOf } from '../stored-resource.js';
 import { openDocument } from './open-document.js';
 
 /**
- * The fields whose text older nodes take as the secret itself, by kind. The list is that of those versions, so it does not grow. Other secrets of
- * rules are templates, in which older nodes refuse an unknown name.
+ * The fields that older nodes take as literal secrets, by kind. The list describes those releases, so it never grows.
+ * The other secrets of rules are templates, in which older nodes reject an unknown name.
  */
 const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
   ['account', /^key$/],
@@ -21,9 +21,12 @@ const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
   ['rule', /(?:^|\.)mail\.(?:server|user|password)$/],
 ]);
 
-/** Names the first secret that an older node would read in another way than this version, with its place; else `undefined`. */
+/**
+ * Returns the location and name of the first secret that an older node would read differently, or `undefined` if there
+ * is none.
+ */
 export async function findVariableSecret(sources: readonly ResourceSource[]): Promise<string | undefined> {
-  // The node reports the mistakes of the files. This also runs at a console, whose heap is not known here.
+  // Errors in the files are left for the node to report. This also runs in a console, whose heap size is unknown here.
   const reading = { limits: findYamlLimits(0) };
   const { drafts } = await readSources(sources, () => '', reading);
   for (const { resource, file, line } of drafts.values()) {
@@ -40,7 +43,7 @@ export async function findVariableSecret(sources: readonly ResourceSource[]): Pr
   return undefined;
 }
 
-/** Each text with the names of the fields above it. */
+/** Yields each string in a value, with the names of its enclosing fields. */
 function* textsOf(value: unknown, path: readonly string[]): Generator<readonly [readonly string[], string]> {
   if (typeof value === 'string') yield [path, value];
   else if (Array.isArray(value)) for (const item of value) yield* textsOf(item, path);

@@ -1,6 +1,6 @@
 import type { ResourceChange } from '../api.js';
 
-/** What a change deletes, for the command line and the console. */
+/** Describes the data that a change deletes, for the command line and the console. */
 export function changeToLossTexts({ deletes = [], undoUntilMs, undoBy }: ResourceChange): readonly string[] {
   const way = undoBy === 'apply' ? 'applying the earlier limits' : 'a rollback';
   const undo =

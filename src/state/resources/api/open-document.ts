@@ -9,17 +9,20 @@ import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind
 import type { ResourceFault } from '../api.js';
 import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.js';
 
-/** A mistake whose line counts from the beginning of its document. */
+/** An error whose line number counts from the beginning of its document. */
 export type DocumentFault = Omit<ResourceFault, 'file'>;
 
 const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'needs']);
 
-/** Reads a stored resource for its kind. `warn` gets a line for each placeholder that stays a text. */
+/**
+ * Parses a stored resource into the document that its kind receives. `warn` is called for each placeholder that is left
+ * as a literal string.
+ */
 export function openDocument(resource: StoredResource, warn?: (message: string) => void): ResourceDocument {
   return finishNow(openInSlices(resource, warn));
 }
 
-/** The same with pauses, for a call within `withYaml`. */
+/** Like `openDocument`, but in time slices. Call it within `withYaml`. */
 export function* openInSlices(resource: StoredResource, warn?: (message: string) => void): Sliced<ResourceDocument> {
   const { id, revision, sourceWithVariables, phase } = resource;
   const source = sourceOf(resource);
@@ -68,7 +71,7 @@ export function ownFields(fields: unknown): ResourceDocument['fields'] {
   return Object.fromEntries(names.toSorted().map((name) => [name, readField(fields, name)]));
 }
 
-/** The text of a file, or its bytes if it is no text. */
+/** Returns the contents of a file as a string, or as bytes if it is not text. */
 export function contentOf(file: ResourceFile | undefined): string | Uint8Array | undefined {
   if (file === undefined) return undefined;
   const bytes = base64ToBytes(file.base64);
@@ -76,7 +79,10 @@ export function contentOf(file: ResourceFile | undefined): string | Uint8Array |
   return read.kind === 'text' ? read.text : bytes;
 }
 
-/** Finds the place of an error in a document. An error may bring exact places, or the paths of fields, as its `details`. */
+/**
+ * Finds the position of an error in a document. The error's `details` may supply exact positions, or the paths of
+ * fields.
+ */
 export function locateError(source: string, error: unknown): readonly DocumentFault[] {
   const details = readField(error, 'details');
   if (Array.isArray(details) && details.length > 0 && details.every(isFault)) return details;
@@ -88,7 +94,7 @@ export function locateError(source: string, error: unknown): readonly DocumentFa
   return document.locate({ details: faults }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
 }
 
-/** A list whose item is of another type is shown at its name. The message has the number of the item. */
+/** Moves a type error in a list item to the name of the list. The message includes the item's number. */
 function atItsField(fault: unknown): unknown {
   const path = readField(fault, 'path');
   if (!Array.isArray(path) || readField(fault, 'about') !== 'type') return fault;
@@ -96,19 +102,21 @@ function atItsField(fault: unknown): unknown {
   return { message: readField(fault, 'message'), path: path.slice(0, end) };
 }
 
-/** Whether a detail of an error has a place. */
+/** Whether an error detail has a position and a message. */
 export function isFault(value: unknown): value is DocumentFault {
   return ['line', 'column', 'message'].every((name) => readField(value, name) !== undefined);
 }
 
 interface Mention {
-  /** Where the message names it. */
+  /** Position of the field or value in the error message. */
   readonly index: number;
-  /** Where the document has it. */
+  /** Position of the field or value in the document. */
   readonly offset: number;
 }
 
-/** The field or list item that the message names first, or a part of it that the message names too. */
+/**
+ * Finds the field or list item that the message mentions first, or a nested part of it that the message also mentions.
+ */
 function findNamed(node: unknown, message: string, isRoot = false): Mention | undefined {
   if (isScalar(node)) {
     const text = (node.source ?? '').slice(0, 200);
@@ -123,7 +131,7 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
     return key === undefined ? inner : { index: key.index, offset: (inner ?? key).offset };
   }
   if (!isCollection(node)) return undefined;
-  // Many messages have the word "name". They mean the common field only if they begin with it.
+  // Many messages contain the word "name". They refer to a common field only if they begin with it.
   const isMeant = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
   const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
   return items.flatMap((item) => findNamed(item, message) ?? []).toSorted((left, right) => left.index - right.index)[0];

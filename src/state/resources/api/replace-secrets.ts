@@ -1,8 +1,8 @@
 import { isScalar, parseDocument } from 'yaml';
 
 /**
- * Sets or removes fields of one map in the YAML that `get` shows, for the next `apply`. Returns `undefined` if that would lose something: the
- * first of the fields names a variable, or the document names a file.
+ * Sets or removes fields of one map in the YAML that `get` shows, for the next `apply`. Returns `undefined` if that
+ * would lose something: if the first of the fields refers to a variable, or the document refers to a file.
  */
 export function replaceSecrets(
   shown: string,
@@ -13,7 +13,7 @@ export function replaceSecrets(
   const first = document.getIn([map, Object.keys(fields)[0]], true);
   if (!isScalar(first) || first.tag !== '!hidden' || shown.includes('!file')) return undefined;
   for (const [name, value] of Object.entries(fields)) {
-    // A new node has neither the tag of the old one nor a placeholder.
+    // Create a new YAML node, so that the old tag is dropped, and escape anything that resembles a placeholder.
     if (value === undefined) document.deleteIn([map, name]);
     else document.setIn([map, name], document.createNode(value.replaceAll('${', () => '$${')));
   }

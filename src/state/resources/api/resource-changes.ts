@@ -11,32 +11,41 @@ import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, R
 import { noRegistryText } from '../node-resources.js';
 import { findAbleToCompare, findAbleToRead, findAbleToTest, type Instances, requireGraces } from './legacy-routing.js';
 
-/** The service of each node that runs resources. A node that has just started is still loading it. */
+/**
+ * The service on each node that runs resources. Callers wait briefly for it, because a node that has just started is
+ * still loading it.
+ */
 export const resourceService = {
   name: 'scalebus.resources',
   version: '1.0.0',
   absent: { code: 'not-found', text: noRegistryText, waitMs: 2000 },
 } as const;
 
-/** The input of an operation that applies a text only to the resources that its author has seen. */
+/** The `before` input, which applies documents only if the resources are still as their author saw them. */
 export const beforeInput = optional(
   'by kind/name, the text that a resource must still have, as diff shows it; an empty one must not exist',
   map(text({ least: 0 }), { most: 10_000 }),
 );
 
-/** The header with the login that makes a change and has not confirmed it. An older node ignores it, and asks for no confirmation. */
+/** Header with the login that makes an unconfirmed change. An older node ignores it, and requires no confirmation. */
 export const authorHeader = 'scalebus-author';
 
-/** A command with a login says so that it confirms a change which leaves no administrator. Only the console reads `yes`. */
+/**
+ * The input of a commit, with `yes` to confirm a change that leaves no administrator. Only the console reads `yes`, for
+ * commands that use a login.
+ */
 export type Confirmable<Input> = Input & CommitOptions & { readonly yes?: boolean };
 
-/** The options that are switched on in the input of a commit. Each source of an `apply` carries them. */
+/** Returns the options that are enabled in the input of a commit. For `apply`, each source carries them. */
 export function readCommitOptions(input: unknown): CommitOptions {
   const isOn = (name: keyof CommitOptions): boolean => [input].flat().some((one) => readField(one, name) === true);
   return { ...(isOn('dryRun') && { dryRun: true }), ...(isOn('purge') && { purge: true }) };
 }
 
-/** An older node would commit a dry run, also one whose console only relays it. */
+/**
+ * For a dry run or a purge, throws unless all nodes support it. An older node would commit a dry run, even if its
+ * console only relays the request.
+ */
 export async function findAbleToCommit(input: unknown, instances: Instances): Promise<readonly string[] | undefined> {
   return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGraces(await instances());
 }
@@ -44,7 +53,7 @@ export async function findAbleToCommit(input: unknown, instances: Instances): Pr
 /** The resources to delete, each as `kind/name`. */
 export type Deletion = readonly string[] | Confirmable<{ readonly ids: readonly string[] }>;
 
-/** The ids of either form. */
+/** Returns the ids of a `Deletion` in either form. */
 export function toIds(deletion: Deletion): readonly string[] {
   return hasIds(deletion) ? deletion.ids : deletion;
 }
@@ -53,7 +62,7 @@ function hasIds(deletion: Deletion): deletion is Exclude<Deletion, readonly stri
   return isRecord(deletion) && 'ids' in deletion;
 }
 
-/** These ids with the options of `input`. Without options it is the form that all releases read. */
+/** Combines ids with the options of `input`. Without options it returns the plain array, which all releases accept. */
 export function toDeletion(ids: readonly string[], input: unknown): Deletion {
   const options = readCommitOptions(input);
   return Object.keys(options).length === 0 ? ids : { ids, ...options };
@@ -73,19 +82,19 @@ export const apply = {
     (await findAbleToCommit(sources, instances)) ?? findAbleToCompare(sources, instances),
 };
 
-/** Says what documents would change. */
+/** Returns the changes that documents would make. */
 export const diff = {
   ...defineWire(resourceService, 'diff', call<readonly ResourceSource[], readonly ResourceDifference[]>(idempotent)),
   findAble: findAbleToRead,
 };
 
-/** Tries the servers of the bridges among some documents, and changes nothing. */
+/** Tests the connections of the bridges among the documents, and changes nothing. */
 export const test = {
   ...defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>()),
   findAble: findAbleToTest,
 };
 
-/** The documents of a request. The history shows the name of the file, so it names the user. */
+/** Converts a request to sources. The file name includes the user, because the history shows it. */
 export function toSources(input: Pick<ResourceSource, 'text' | 'before'>, { name }: Asker): readonly ResourceSource[] {
   return [
     {
@@ -97,7 +106,10 @@ export function toSources(input: Pick<ResourceSource, 'text' | 'before'>, { name
   ];
 }
 
-/** Changes resources. The call is not cancelled with its request, so that the audit log gets the result. Without `isConfirmed`, it must leave an administrator. */
+/**
+ * Calls a method that changes resources. The call is not cancelled with its request, so that the audit log gets the
+ * result. Unless `isConfirmed`, the change must leave an administrator.
+ */
 export function commit<W extends Wire>(
   { node, caller }: OperationRequest,
   wire: W,

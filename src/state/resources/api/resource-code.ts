@@ -4,14 +4,14 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import { textToBytes } from '../../../base/text.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 
-/** The proof that a holder of the code key has sent this file. */
+/** Returns the signature that proves that a holder of the code key sent this file. */
 export function signCode(base64: string, codeKey: string): string {
   return createHmac('sha256', codeKey).update('scalebus code 1\n').update(base64).digest('hex');
 }
 
 /**
- * Imports the module that a field names. Each node checks the signature itself, because everybody with the key of the cluster can write to the
- * registry.
+ * Imports the module that a field refers to. Each node verifies the signature itself, because anyone with the cluster
+ * key can write to the registry.
  */
 export async function importCode(
   { texts, files }: ResourceDocument,
@@ -32,7 +32,7 @@ export async function importCode(
     const exported: object = await import(url);
     return exported;
   } catch (error) {
-    // The error has the whole module as its URL, so it is not kept as the cause.
+    // The error contains the whole module as its URL, so it is not attached as the cause.
     const why = errorText(error).replaceAll(url, name);
     throw new ClusterError('invalid-options', `${field}: ${why}; give one ES module that imports only node: modules`);
   }

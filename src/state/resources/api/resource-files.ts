@@ -11,7 +11,10 @@ import { signCode } from './resource-code.js';
 
 const fileBytesMax = 16_777_216;
 
-/** Reads YAML files, or all of a folder, with the files that they name. With the code key, it signs JavaScript files. */
+/**
+ * Reads YAML files, or all those in a directory, with the files that they refer to. With a code key, it signs
+ * JavaScript files.
+ */
 export async function readResourceFiles(
   given: readonly (string | ResourceSource)[],
   codeKey: string | undefined,

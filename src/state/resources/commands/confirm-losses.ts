@@ -4,10 +4,13 @@ import type { CommitOptions, ResourceCommit } from '../api.js';
 import { readCommitOptions } from '../api/resource-changes.js';
 import { changeToLines } from './resource-lines.js';
 
-/** A script may have inherited the terminal, and must neither hang nor fail. */
+/** Timeout of the prompt. A script may have inherited the terminal, and must not hang on it. */
 const answerMs = 30_000;
 
-/** Returns the input of a commit. A person at a terminal is asked first if it deletes stored data; a no rejects with `cancelled`. */
+/**
+ * Returns the input of a commit, after prompting a user at a terminal if it deletes stored data. Declining rejects with
+ * `cancelled`. Without a reply the command continues, unless it is a purge.
+ */
 export async function confirmLosses<Input>(
   { terminal, json }: GuestWork,
   send: (input: Input) => Promise<ResourceCommit>,

@@ -3,7 +3,10 @@ import { concernsWire } from '../../../host/concerns-wire.js';
 import { resourceService } from '../api/resource-changes.js';
 import { concernsToLines } from './resource-lines.js';
 
-/** Without a registry no node reports. The one that was asked can still name its warnings, but not through a console. */
+/**
+ * Prints the warnings of the connected node if the cluster has no registry, because then no node sends a report. This
+ * is not possible through a console.
+ */
 export async function hintAtConcerns(work: GuestWork): Promise<void> {
   if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;
   const { name } = work.guest.host;

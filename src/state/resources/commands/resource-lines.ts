@@ -13,10 +13,10 @@ import { type Concern, listNames, mergeWeakPoints } from '../../../host/concerns
 import { mergeLags } from '../../../host/lag.js';
 import { changeToLossTexts } from '../api/loss-texts.js';
 
-/** More resources, warnings or lags with the same text share one line. */
+/** If more resources, warnings or lags than this have the same message, they share one line. */
 const repeatsMax = 3;
 
-/** What a command has changed. */
+/** Formats the changes and warnings of a commit. */
 export function commitToLines({ revision, changes, warnings = [], dryRun }: ResourceCommit): readonly string[] {
   return [
     ...changes.flatMap((change) => changeToLines(change)),
@@ -27,7 +27,7 @@ export function commitToLines({ revision, changes, warnings = [], dryRun }: Reso
   ];
 }
 
-/** One row of `get`. */
+/** Formats one row of `get`. */
 export function resourceToLine({ id, revision, nodes }: ResourceInfo, width: number): string {
   const where =
     'names' in nodes
@@ -38,14 +38,14 @@ export function resourceToLine({ id, revision, nodes }: ResourceInfo, width: num
   return `${pc.cyan(id.padEnd(width))}  revision ${revision}  on ${where}`;
 }
 
-/** One row of `history`. */
+/** Formats one row of `history`. */
 export function revisionToLine({ revision, atMs, note, changes }: ResourceRevision): string {
   const shown = changes.slice(0, 5).map((change) => changeToText(change));
   const more = changes.length > shown.length ? ` and ${changes.length - shown.length} more` : '';
   return `${revision}  ${pc.dim(timeToText(atMs))}  ${note}: ${shown.join(', ')}${more}`;
 }
 
-/** A node, and below it everything that is starting, has failed or has a note. */
+/** Formats a node's state, and below it everything that is starting, has failed or has a note. */
 export function reportToLines(report: NodeReport): readonly string[] {
   const { node, state, revision, parts, resources, concerns = [] } = report;
   if (state === 'unused') {
@@ -71,7 +71,7 @@ export function reportToLines(report: NodeReport): readonly string[] {
   return [`${node}: ${head}`, ...findingsToLines(details), ...concernsToLines(concerns)];
 }
 
-/** Each warning with its remedy, indented. */
+/** Formats each warning with its remedy, indented. */
 export function concernsToLines(concerns: readonly Concern[]): readonly string[] {
   return findingsToLines(
     concerns.map(({ kind, subject, message, remedy }) => ({
@@ -81,7 +81,10 @@ export function concernsToLines(concerns: readonly Concern[]): readonly string[]
   );
 }
 
-/** Puts each name before the first of its lines. Many rules that share one cause must not hide the other findings. */
+/**
+ * Prefixes each finding with its name, and groups identical ones, so that many rules with one cause do not hide the
+ * other findings.
+ */
 function findingsToLines(findings: readonly { name: string; lines: readonly string[] }[]): readonly string[] {
   const namesByText = new Map<string, string[]>();
   const grouped = findings.map(({ name, lines }) => {
@@ -96,7 +99,7 @@ function findingsToLines(findings: readonly { name: string; lines: readonly stri
     );
 }
 
-/** What one failure can lose, each thing once. */
+/** Formats the single points of failure of all nodes, without duplicates. */
 export function weakPointsToLines(reports: readonly NodeReport[]): readonly string[] {
   const lines = mergeWeakPoints(reports.map(({ weakPoints }) => weakPoints)).flatMap(({ subject, message, remedy }) => [
     `  ${subject}: ${message}`,
@@ -105,7 +108,9 @@ export function weakPointsToLines(reports: readonly NodeReport[]): readonly stri
   return lines.length === 0 ? [] : [pc.yellow('What one failure can lose:'), ...lines];
 }
 
-/** The notices of all nodes. They may have files of one name, so each line says where it is from. */
+/**
+ * Formats the notices of all nodes. Each line names its node, because different nodes may have files of the same name.
+ */
 export function noticesToLines(reports: readonly NodeReport[]): readonly string[] {
   const lines = findingsToLines(
     reports.flatMap(({ node, notices = [] }) =>
@@ -118,7 +123,7 @@ export function noticesToLines(reports: readonly NodeReport[]): readonly string[
   return lines.length === 0 ? [] : [pc.yellow('What needs attention soon:'), ...lines];
 }
 
-/** What has waited for a second or more, over all nodes. */
+/** Formats the lags of a second or more, merged over all nodes. */
 export function lagsToLines(reports: readonly NodeReport[]): readonly string[] {
   const lags = mergeLags(reports.flatMap((report) => report.lags ?? [])).filter(({ oldestMs }) => oldestMs >= 1000);
   const lines = findingsToLines(
@@ -130,7 +135,7 @@ export function lagsToLines(reports: readonly NodeReport[]): readonly string[] {
   return lines.length === 0 ? [] : [pc.yellow('What is behind:'), ...lines];
 }
 
-/** The document with `-` before the lines that go and `+` before those that come. */
+/** Formats a diff of the document, with `-` before removed lines and `+` before added ones. */
 export function differenceToLines(difference: ResourceDifference): readonly string[] {
   const head = changeToLines(difference);
   if (difference.before === difference.after) return [...head, '  (a secret or an attached file differs)'];
@@ -151,7 +156,7 @@ export function differenceToLines(difference: ResourceDifference): readonly stri
   return lines;
 }
 
-/** A change, with what it breaks and deletes. */
+/** Formats a change, with what it breaks and deletes. */
 export function changeToLines(change: ResourceChange): readonly string[] {
   const effects = [...(change.breaks ?? []).map((text) => `breaks ${text}`), ...changeToLossTexts(change)];
   return [changeToText(change), ...effects.map((text) => pc.yellow(`! ${escapeControls(text)}`))];

@@ -7,18 +7,24 @@ import type { NodeReport, ResourceCommit } from '../api.js';
 import { resourceService as service } from '../api/resource-changes.js';
 import { commitToLines, lagsToLines, noticesToLines, reportToLines, weakPointsToLines } from './resource-lines.js';
 
-/** Asks for a report. With a revision, the node answers when it has applied it, and leaves out the resources that need no attention. */
+/**
+ * A request for a node's report. With a revision, the node responds once it has applied it, and omits the resources
+ * that need no attention.
+ */
 export interface ReportQuery {
   readonly revision?: number;
   readonly waitMs?: number;
-  /** Waits only for the resources of this tenant. A tenant gets no revisions, so `status` then waits for the newest one. */
+  /**
+   * Waits only for the resources of this tenant. Revisions are hidden from tenants, so `status` then waits for the
+   * newest one.
+   */
   readonly tenant?: string;
 }
 
-/** Gives the report of each node. */
+/** Returns the report of each node. */
 export const status = defineWire(service, 'status', call<ReportQuery, readonly NodeReport[]>(idempotent));
 
-/** The flag of the commands that make a commit. */
+/** The `--wait` flag of the commands that commit. */
 export const waitFlag = flag('--wait', 'wait until each node has applied the change; fail if one has not', toggle);
 
 /** Prints a commit, and with `wait` the reports of the nodes. */
@@ -30,9 +36,9 @@ export async function showCommit(
   work.print(done, commitToLines(done));
   if (!input.wait) return;
   const [{ revision }, { timeoutMs }] = [done, work];
-  // The reports come after the end of the wait.
+  // Allow extra time, because the reports arrive only after the wait has ended.
   const reports = await work.ask(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
-  // A tenant gets no revisions.
+  // A tenant always gets revision 0.
   const what = revision === 0 ? 'the change' : `revision ${revision}`;
   showReports(work, reports, `${what} is committed, but not all nodes are ready`);
 }

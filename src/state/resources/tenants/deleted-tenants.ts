@@ -9,17 +9,17 @@ import { kindOf, type ResourceSet, type StoredResource } from '../stored-resourc
 import { searchCluster } from './search-cluster.js';
 import { ownerOf } from './tenant-phases.js';
 
-/** Has a marker for each tenant that was deleted, until it returns, is restored or is removed. */
+/** Registry path with a marker for each deleted tenant, until it is applied again, restored or removed. */
 const markersPath = '/scalebus/deleted-tenants';
-/** A person waits for these searches. The second one only leads to a warning. */
+/** Timeouts of the two searches for tenant data. A user waits for both, and the second only leads to a warning. */
 const [refusalMs, warningMs] = [5000, 1000];
 
-/** The key in the registry that marks a tenant as deleted. */
+/** Returns the registry key that marks a tenant as deleted. */
 export function tenantToMarker(tenant: string): string {
   return `${markersPath}/${tenant}`;
 }
 
-/** What a commit with these changes does to the markers. */
+/** Returns the marker writes that accompany a commit with these changes. */
 export function changesToMarkers(changes: readonly ResourceChange[], isErased?: IsErased): readonly RegistryWrite[] {
   return changes.flatMap(({ id, action }): readonly RegistryWrite[] => {
     const tenant = kindOf(id) === 'tenant' ? ownerOf(id) : undefined;
@@ -31,12 +31,15 @@ export function changesToMarkers(changes: readonly ResourceChange[], isErased?: 
   });
 }
 
-/** The names of the tenants that these documents add. */
+/** Returns the names of the tenants that these documents add. */
 export function findNewTenants(given: readonly StoredResource[], known: ResourceSet): readonly string[] {
   return given.flatMap(({ id }) => (kindOf(id) === 'tenant' && !known.has(id) ? (ownerOf(id) ?? []) : []));
 }
 
-/** Rejects with `conflict` if one of these new tenants has a marker, unless all nodes say that its name has no data. */
+/**
+ * Rejects with `conflict` if one of these new tenants has a marker, unless all nodes confirm that there is no data
+ * under its name.
+ */
 export async function refuseDeleted(host: FeatureHost, added: readonly string[]): Promise<void> {
   if (added.length === 0) return;
   const marked = new Set(await host.api(registry).children(markersPath));
@@ -52,7 +55,10 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
   throw new ClusterError('conflict', `the deleted tenant ${name} ${why}: ${remedy}${more}`, { ran: false });
 }
 
-/** Data without a marker is usually the tenant's own, but an earlier release has deleted tenants without one. */
+/**
+ * Logs a warning if there is data under the name of a new tenant. Without a marker that is normally the tenant's own,
+ * but an earlier release deleted tenants without one.
+ */
 export async function warnOfData(host: FeatureHost, tenants: readonly string[]): Promise<void> {
   if (tenants.length === 0) return;
   for (const [tenant, has] of (await searchCluster(host, { tenants }, warningMs)).counts) {
