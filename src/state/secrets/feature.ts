@@ -3,7 +3,7 @@ import { dataKeysOf } from '../../host/node-data-keys.js';
 import { KeyAgreement } from './key-agreement.js';
 import { SecretConverter } from './secret-converter.js';
 
-/** Brings the stored secrets of the cluster under one data key. On a node without a key nothing runs. */
+/** Encrypts all stored secrets of the cluster with one data key. Does nothing on a node without a key. */
 export const secrets = defineFeature({
   name: 'secrets',
   onLinked: (host) => {

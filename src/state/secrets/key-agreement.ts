@@ -6,15 +6,24 @@ import { bytesToText, textToBytes } from '../../base/text.js';
 import type { KeyChoice } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 
-/** Only its tags matter, which reach every member. A node without a key, or of an older release, does not have it. */
+/**
+ * A service that is registered only for its tags, which are replicated to every member. Nodes without a key and older
+ * releases do not register it.
+ */
 const contract = defineService('scalebus.data-keys', {
   version: '1.0.0',
   methods: { ids: call<undefined, readonly string[]>({ idempotent: true }) },
 });
 
-/** The table of the state that has the keys `used` and `erased`. */
+/**
+ * Table of the state store. Its entries `used` and `erased` hold the ids of the key last used and of the key whose
+ * conversion was last completed.
+ */
 export const secretsTable = 'secrets';
-/** A member that has gone may only be restarting or partitioned. If it has had a link, its keys count for this time. */
+/**
+ * How long the keys of a departed member still count, if it ever had a link. The member may only be restarting or
+ * partitioned.
+ */
 export const absenceMs = 3_600_000;
 const membersMax = 10_000;
 
@@ -23,36 +32,48 @@ const plainText =
 
 type Announced = 'keys' | 'converted' | 'used';
 
-/** What is known about one member. */
+/** What this node knows about the data keys of one member. */
 interface Seen {
   readonly epoch: number;
-  /** `undefined` while it has neither had a link nor named a key in gossip. */
+  /** The member's key ids; empty if it has none. `undefined` until it has had a link or has gossiped a key. */
   readonly ids: readonly string[] | undefined;
-  /** Only then can it hold a stored value. */
+  /** True if the member has ever had a link to this node. Only then can it hold a stored value. */
   readonly wasLinked: boolean;
+  /** When it was last seen as a member, on the monotonic clock. */
   readonly atMs: number;
 }
 
-/** The members that keep this node from using its data key. */
+/** The members that prevent this node from using its data key. */
 export interface OtherMembers {
-  /** They have another key, or none. */
+  /** Members whose current key differs from this node's, or that have none. */
   readonly different: readonly string[];
+  /** Members whose keys are not known yet. */
   readonly unknown: readonly string[];
 }
 
-/** What this node knows about the data keys of all members. */
+/**
+ * Tracks the data keys of all members, and chooses the key for new secrets so that every member can decrypt them.
+ *
+ * A node announces three values as service tags: the ids of its keys (`keys`), the key that it has last used (`used`),
+ * and a marker once it has re-encrypted its share of the secrets (`converted`). `SecretConverter` uses these to decide
+ * when to convert and erase old values.
+ */
 export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
+  /** The ids of this node's keys, the current one first. */
   readonly #ids: readonly string[];
   readonly #seen = new BoundedMap<string, Seen>(membersMax);
-  /** The first key of each member. Encrypted gossip brings it also without a link. */
+  /** The id of each member's current key, as a number. Encrypted gossip delivers it even without a link. */
   readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
   readonly #faults: FaultLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
-  /** The key of the last value that this node has encrypted or decrypted, also before a restart. */
+  /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
   #used: string | undefined;
   #isUsedStored: boolean;
-  /** The key of the last complete conversion. It may have found no secret, so it is not announced and binds no other member. */
+  /**
+   * The key of the last completed conversion. That conversion may have found no secrets, so this key is not announced
+   * and does not bind other members.
+   */
   #completed: string | undefined;
   #converted: { readonly mark: string; readonly registration: ServiceRegistration } | undefined;
 
@@ -65,7 +86,8 @@ export class KeyAgreement implements KeyChoice {
     this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
-    // A reader of the network could test guesses of the key against its id.
+    // Gossip the key id only if gossip is encrypted. Otherwise an eavesdropper could test guesses of the key against
+    // its id.
     if (host.clusterParts.membership.keyRing === undefined) return;
     const digest = { revision: 0, hash: Number.parseInt(ids[0] ?? '', 16) };
     host.clusterParts.membership.attachDigest(contract.name, {
@@ -75,8 +97,9 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /**
-   * The newest key that all have. Once a member has encrypted a value, a member without the key does not bring plain text back. If this node
-   * itself lacks that key, `seal` refuses. Warns if there is no key.
+   * Returns the newest key that all members have. If there is none, falls back to a key that some member has already
+   * used, so that a member without a key cannot bring plain text back. If this node does not have that key, `seal`
+   * fails. Logs a warning if there is no key to use.
    */
   keyToWrite(): string | undefined {
     const members = this.#keysOfMembers();
@@ -96,12 +119,12 @@ export class KeyAgreement implements KeyChoice {
     this.#isUsedStored = false;
   }
 
-  /** A conversion to this key is complete, now or before a restart. */
+  /** Records that a conversion to this key has completed, now or before a restart. */
   onCompleted(key: string): void {
     this.#completed = key;
   }
 
-  /** Tells the members, and notes over a restart, that encryption has begun. Throws like a change of the state. */
+  /** Announces the key in use to the members, and persists it. Throws if the write to the state store fails. */
   store(): void {
     this.#announceUse();
     if (this.#isUsedStored || this.#used === undefined) return;
@@ -117,19 +140,25 @@ export class KeyAgreement implements KeyChoice {
     };
   }
 
-  /** Tells the members that this node has converted its share, or with `undefined` that it has not. `mark` changes with each conversion. */
+  /**
+   * Announces that this node has converted its share of the secrets, or withdraws that if `mark` is `undefined`. `mark`
+   * changes with each conversion.
+   */
   setConverted(mark: string | undefined): void {
     if (mark === this.#converted?.mark) return;
     this.#converted?.registration.stop();
     this.#converted = mark === undefined ? mark : { mark, registration: this.#announce('converted', mark) };
   }
 
-  /** The mark of each member; `undefined` for one that has not converted its share. */
+  /** Returns the conversion marker of each member, which is `undefined` if it has not converted its share. */
   readConverted(): ReadonlyMap<string, string | undefined> {
     return this.#read('converted');
   }
 
-  /** A complete conversion overrides only members that never had a link. Any other one may have to read the value. */
+  /**
+   * Returns the key of the last completed conversion, unless a member that has had a link does not have it. Such a
+   * member may need to decrypt the value.
+   */
   #findCompletedKey(members: ReadonlyMap<string, Seen['ids']>): string | undefined {
     const key = this.#ids.find((id) => id === this.#completed);
     if (key === undefined) return undefined;
@@ -154,7 +183,10 @@ export class KeyAgreement implements KeyChoice {
     return new Map(counting.map(([name, { ids }]) => [name, ids]));
   }
 
-  /** For a member whose announcement has not come yet, or was withdrawn because it stops. Keys change only with the epoch. */
+  /**
+   * Returns the last known or gossiped key ids of a member whose announcement has not arrived yet, or was withdrawn
+   * because it is stopping. A member's keys change only with its epoch.
+   */
   #findEarlierKeys(name: string, epoch: number): Seen['ids'] {
     const seen = this.#seen.get(name);
     const gossiped = this.#gossiped.get(name);

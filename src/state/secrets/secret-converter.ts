@@ -11,40 +11,67 @@ import { coreTag } from '../../host/node-version.js';
 import { type KeyAgreement, type OtherMembers, secretsTable } from './key-agreement.js';
 import { secretMetrics } from './secret-metrics.js';
 
-/** What the conversion works with. `key` is the id of this node's data key. */
+/** Dependencies of the converter. `key` is the id of this node's current data key. */
 export interface ConverterParts {
   readonly keys: DataKeys;
   readonly agreement: KeyAgreement;
   readonly key: string;
 }
 
-/** Why the work is not complete, and what the operator can do. */
+/** The reason why the conversion is incomplete, and the operator's remedy. */
 type Obstacle = readonly [message: string, remedy: string];
 
 const roundMs = 2000;
-/** All members must have had the same key for this time. A node that has just started may not have met the others yet. */
+/**
+ * How long all members must have had the same key before anything is written. A node that has just started may not have
+ * discovered the others yet.
+ */
 const settleMs = 30_000;
 const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
 const notErased: Obstacle = ['their old values have not been erased from the disk yet', wait];
 const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
-/** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
+/**
+ * Re-encrypts the secrets that are plain text or use an older key, and then erases their old values from this node's
+ * logs.
+ *
+ * Every node with a data key runs a round every `roundMs`. A round stops at the first incomplete step, and reports that
+ * as an `Obstacle`:
+ *
+ * 1. All members have had the same current key for `settleMs`.
+ * 2. Each `SecretHolder` of this node has converted its secrets. The node then announces a marker through
+ *    `KeyAgreement`.
+ * 3. All members have announced their markers, in two consecutive rounds.
+ * 4. This node has erased the old values. It erases again whenever a member announces a new conversion.
+ *
+ * The order matters: a replica on this node can hold an old value until its owner has converted it.
+ */
 export class SecretConverter {
   readonly #host: FeatureHost;
   readonly #parts: ConverterParts;
   readonly #cancel: CancelTimer;
-  /** For each member, the conversion after which this node has erased. */
+  /** The conversion marker of each member at the time of this node's last erasure. */
   readonly #erasedAfter = new Map<string, string>();
-  /** The key under which the logs were erased last. */
+  /** The key that was current when the logs were last erased. */
   #erased: string | undefined;
+  /** Since when all members have had the same key, on the monotonic clock. `undefined` while they disagree. */
   #agreedAt: number | undefined;
+  /** Number of conversions that have written something since this node started. */
   #conversions = 0;
-  /** All had converted in the last round too, so the copies on this node have had time to follow. */
+  /**
+   * True if all members had converted in the previous round, so the replicas on this node have had time to catch up.
+   */
   #wasConverted = false;
   #isRunning = false;
-  /** The node has one key, and nothing has shown a secret without it since it had stored nothing or its work was complete. So waiting is no risk. */
+  /**
+   * True if the node has a single key, and has seen no sign of a secret without it since it started empty or last
+   * completed its work. Waiting is then no risk, and raises no warning.
+   */
   #isClean: boolean;
-  /** The last round had an obstacle that waiting does not remove. In a single round, that can be a member that is just starting. */
+  /**
+   * True if the previous round had an obstacle that needs an operator. One such round alone may be caused by a member
+   * that is just starting.
+   */
   #hadFault = false;
   #clearConcern: (() => void) | undefined;
 
@@ -69,7 +96,10 @@ export class SecretConverter {
     this.#cancel();
   }
 
-  /** With an external registry, all nodes can be new. Then no other node says that it has plain text. */
+  /**
+   * Raises the warning when a holder finds a value that does not use the current key. With an external registry, all
+   * nodes can be new, and then no other member signals that plain text exists.
+   */
   #onOldValue(): void {
     if (!this.#isClean) return;
     this.#isClean = false;
@@ -77,7 +107,7 @@ export class SecretConverter {
   }
 
   async #run(): Promise<void> {
-    // A start that has failed runs no step of a stop.
+    // A failed start does not run the stop hooks, so the timer must be cancelled here.
     if (this.#host.state === 'stopped') this.stop();
     if (this.#isRunning || this.#host.state !== 'running') return;
     this.#isRunning = true;
@@ -111,7 +141,7 @@ export class SecretConverter {
     if (late.length > 0) return this.#explainLate(late);
     this.#wasConverted = true;
     const changes = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
-    // Without a folder, the conversion of another node has left no old value here.
+    // Without a data directory, another node's conversion leaves no old values on this node.
     if (changes.length > 0 && this.#host.storage !== undefined) this.#isClean = false;
     if (this.#erased === key && changes.length === 0) return undefined;
     if (!isSettled || !wasConverted) return notErased;
@@ -120,14 +150,20 @@ export class SecretConverter {
     return undefined;
   }
 
-  /** After a complete conversion, a start or a move of devices only makes a node look at the secrets again. */
+  /**
+   * Describes the work in progress. After a completed conversion, a restart or a move of devices only causes the
+   * secrets to be checked again.
+   */
   #describeWork(): string {
     const { key } = this.#parts;
     if (this.#erased !== key) return `they are being encrypted with the data key ${key}`;
     return `they were all encrypted with the data key ${key} at the last check, and are being checked again`;
   }
 
-  /** The mark of a member comes only over a link, so without one it does not help to wait. */
+  /**
+   * Explains why some members have announced no marker. A marker arrives only over a link, so waiting does not help for
+   * a member without one.
+   */
   #explainLate(late: readonly string[]): Obstacle {
     const { key } = this.#parts;
     const { links } = this.#host.clusterParts;
@@ -136,7 +172,10 @@ export class SecretConverter {
     return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, mendLinks];
   }
 
-  /** Resolves with whether the share of this node is converted. */
+  /**
+   * Converts this node's share of the secrets if `mayWrite` is set. Resolves with true if the share was already fully
+   * converted.
+   */
   async #convert(mayWrite: boolean): Promise<boolean> {
     const { keys, agreement, key } = this.#parts;
     let isConverted = true;
@@ -153,7 +192,7 @@ export class SecretConverter {
   async #erase(): Promise<void> {
     const { keys, key } = this.#parts;
     const state = this.#host.storage?.state;
-    // So a crash in between does not end the work.
+    // Clear the stored key first, so that the erasure is repeated after a crash.
     state?.table(secretsTable).put('erased', textToBytes(''));
     for (const erase of keys.erasers) await erase();
     await state?.rewrite?.();

@@ -3,216 +3,308 @@ import type { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Partition } from '../../base/partition.js';
 
-/** Publishes events that must not be lost. A _sink_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
+/**
+ * Publishes events that must not be lost. A _sink_ is a stream, bridge or rule whose patterns match the event's topic.
+ * A sink is waited for even while its node is down.
+ */
 export interface DurablePublisher {
   /**
-   * Publishes an event on the bus, synchronously and once, and brings it to each sink. It waits for sinks that are away, and keeps the order of
-   * its calls meanwhile. It never rejects.
+   * Publishes an event on the bus, synchronously and once, and delivers it to each sink. Waits for unavailable sinks,
+   * and preserves the order of calls meanwhile. Never rejects.
    */
   keep(topic: string, value: unknown, options?: KeepOptions): Promise<KeepOutcome>;
-  /** False if it is certain that the topic has no sink, so that a plain publish does as well. */
+  /** Returns false if the topic certainly has no sink, so that a plain publish is enough. */
   isNeeded(topic: string, memo?: TopicMemo): boolean;
-  /** It only grows. An answer of `isNeeded` holds while it stays the same. `undefined` while the sinks are not certain. */
+  /**
+   * A counter that only grows. A result of `isNeeded` stays valid while it is unchanged. `undefined` while the list of
+   * sinks may be stale.
+   */
   readonly revision?: number | undefined;
   readonly pace?: SenderPace | undefined;
 }
 
-/** Tells the senders that can wait for a larger batch from those in a hurry. A sender is a connection, named by its client id. */
+/**
+ * Distinguishes senders that can wait for a larger batch (_linger_) from latency-sensitive ones. A sender is a
+ * connection, identified by its client id.
+ */
 export interface SenderPace {
-  /** Call it for each event of the sender that is acknowledged, and pass the result on as `lingers`. */
+  /**
+   * Returns whether the sender's next event may linger. Call it for each event that needs an acknowledgement, and pass
+   * the result as `lingers`.
+   */
   mayLinger(sender: string): boolean;
-  /** The sender connects, leaves or gets a command. Its waiting events go now, and its next ones do not linger. */
+  /**
+   * Call it when the sender connects, disconnects or gets a command. Flushes its lingering events, and keeps its next
+   * ones from lingering.
+   */
   hurry(sender: string): void;
-  /** An event of the sender lingers. A later one needs `keep` even without an acknowledgement, or it would reach the sinks first. */
+  /**
+   * Returns true while an event of the sender lingers. Later events must then use `keep` even if they need no
+   * acknowledgement, or they would reach the sinks first.
+   */
   holds(sender: string): boolean;
 }
 
-/** What the sender of one topic keeps for the durable publisher, which then looks for receivers only after a change. It begins with the revision -1. */
+/**
+ * A cache for one topic, owned by the sender. It lets the durable publisher look up the receivers only after a change.
+ * `memoRevision` starts at -1.
+ */
 export interface TopicMemo {
   memoRevision: number;
-  /** The sinks of the topic, if nobody else gets its events. */
+  /** The sinks of the topic, if it has no other subscribers. */
   onlySinks: readonly Sink[] | undefined;
 }
 
-/** Options of `keep`. */
 export interface KeepOptions extends PublishOptions {
-  /** Events with the same id and topic are stored and counted once, through any node. Different events MUST have different ids. @defaultValue a new one */
+  /**
+   * Events with the same id and topic are stored and counted once, whichever node publishes them. Different events MUST
+   * have different ids.
+   * @defaultValue a generated id
+   */
   readonly id?: string | undefined;
-  /** What other subscribers must confirm. Only with `handled` does their failure change the outcome. @defaultValue nothing */
+  /**
+   * The confirmation required from subscribers that are not sinks. Their failure changes the outcome only with
+   * `handled`.
+   * @defaultValue nothing
+   */
   readonly level?: ConfirmLevel;
   /** How long to wait for `handled`. @defaultValue 20000 */
   readonly timeoutMs?: number;
   /** How long to wait for the sinks. @defaultValue `timeoutMs` */
   readonly waitMs?: number | undefined;
-  /** With it, an event for sinks alone skips the bus and its checks. So the key and the headers MUST be valid, and far below their limits. */
+  /**
+   * Lets an event that only sinks receive skip the bus and its checks. The key and the headers MUST therefore be valid,
+   * and far below their limits.
+   */
   readonly memo?: TopicMemo | undefined;
-  /** The sinks may get it as late as the node option `lingerMax` allows. Other subscribers do not wait for that. */
+  /**
+   * Allows delaying the delivery to the sinks by up to the node option `lingerMax`. Other subscribers are not delayed
+   * that long.
+   */
   readonly lingers?: boolean | undefined;
 }
 
 /**
- * - `kept`: all sinks have it. `reached` is 0 if nobody wanted it, and `missing` counts other subscribers that did not confirm `level`.
- * - `retry`: the failure passes. Withhold the acknowledgement, so that the event comes again.
- * - `refused`: the failure is final. The same event would fail again.
+ * The outcome of `keep`.
+ *
+ * - `kept`: all sinks have the event. `reached` is 0 if it had no receivers, and `missing` counts the other subscribers
+ *   that did not confirm `level`.
+ * - `retry`: a transient failure. Withhold the acknowledgement, so that the sender resends the event.
+ * - `refused`: a permanent failure. The same event would fail again.
  */
 export type KeepOutcome =
   | { readonly kind: 'kept'; readonly reached: number; readonly missing: number }
   | { readonly kind: 'retry' | 'refused'; readonly error: ClusterError };
 
-/** The durable publisher, as streams, bridges and rules use it. */
+/** The durable publisher, with the additional methods that streams, bridges and rules use. */
 export interface Sinks extends DurablePublisher {
-  /** Lists a sink in the registry, or changes what is listed. */
+  /** Registers a sink in the registry, or updates its entry. */
   claim(sink: SinkClaim): Claim;
-  /** The sink exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
+  /**
+   * Deletes all entries of a sink that no longer exists on any node. Resolves when the registry has committed that, or
+   * after a few seconds, in which case the removal continues in the background.
+   */
   remove(kind: SinkKind, name: string): Promise<void>;
-  /** Like `remove`, but it does nothing for a sink that runs here, or that this node has not heard of. So it needs no registry then. */
+  /**
+   * Like `remove`, but skips a sink that runs on this node or is not in its list. In those cases it does not need the
+   * registry.
+   */
   removeListed(kind: SinkKind, name: string): Promise<void>;
   /**
-   * Says that the resource of a sink was deleted, or exists again. A node that stops the sink late lists it once more, so listeners hear of the deletion
-   * again when that entry ends.
+   * Records that the resource of a sink was deleted, or exists again. A node that stops the sink late registers it once
+   * more, so listeners are notified of the deletion again when that entry is removed.
    */
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void;
-  /** Says whether a new registry lacks the resource of a bridge or rule. Such a sink is awaited when it stops here. */
+  /**
+   * Records whether the resource of a bridge or rule is missing from a recreated registry. When such a sink stops on
+   * this node, it becomes _awaited_: reports wait until it runs again.
+   */
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
-  /** False if it is certain that there is no such sink. */
+  /** Returns false if the sink certainly does not exist. */
   mayBeListed(kind: SinkKind, name: string): boolean;
-  /** True while acknowledged events wait in the backlog of the sink with this id. `undefined` while a node with replication cannot tell. */
+  /**
+   * Returns true while acknowledged events wait in the backlog of the sink with this id. Returns `undefined` if this
+   * node has replication and its list of sinks may be stale.
+   */
   hasBacklog(id: string): boolean | undefined;
-  /** Runs a function when the reports that wait now go to their sinks, so that what it sends shares their writes. That is within one beat, unless it `lingers`. */
+  /**
+   * Runs `run` when the pending batch of reports is sent to the sinks, so that its writes share that batch. The delay
+   * is at most one batching interval (`Beat`), unless `lingers` is set.
+   */
   withReports(run: () => void, lingers?: boolean): void;
-  /** Says how this node reaches any stream. */
+  /** Provides this node's access to the streams of the cluster. */
   serveStreams(streams: ServedStreams): void;
-  /** Like `keep`, for an event that nobody sends again: it waits for the sinks without a limit. Throws like `publish`. */
+  /**
+   * Like `keep`, for the output of a rule, which nobody would resend. Waits for the sinks without a deadline. Throws
+   * like `publish`.
+   */
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
 }
 
-/** Gets the result of one attempt to give an event to a sink. It comes after the call that began the attempt, and neither function throws. */
+/**
+ * Callbacks for the result of one attempt to deliver an event to a sink. They are called only after the call that
+ * started the attempt has returned, and never throw.
+ */
 export interface SinkAnswer {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** An event for a stream. */
+/** An event to append to a stream. */
 export interface StreamDelivery {
   readonly event: KeptEvent;
-  /** All streams that get the same value share it. The first one that encodes the value sets `bytes`. */
+  /**
+   * Cache of the encoded value, shared by all streams that get the same value. The first stream to encode it sets
+   * `bytes`.
+   */
   readonly encoded: { bytes: Uint8Array | undefined } | undefined;
 }
 
 /** The streams of the cluster, as the durable publisher uses them. */
 export interface ServedStreams {
-  /** `isOnBeat`: many reports come, and this one has waited for others. */
+  /**
+   * Appends an event to a stream. `isOnBeat` is true under load, when the event has already waited to be batched with
+   * others.
+   */
   append(stream: string, delivery: StreamDelivery, isOnBeat: boolean, answer: SinkAnswer): void;
-  /** The leader and the followers that this node last knew of, also those that are away. */
+  /** Returns the last known leader and followers of a stream, including offline ones. */
   replicasOf(stream: string): readonly string[];
-  /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
+  /**
+   * Returns true if this node knows that the stream with this id was removed, and knows no other stream with that name.
+   */
   isRemoved(stream: string, id: string): boolean;
   readonly backlogs: BacklogStreams;
 }
 
-/** The streams that keep the events of stuck rules and bridges. */
+/** The streams that store the events of stuck rules and bridges. */
 export interface BacklogStreams {
   has(stream: string): boolean;
   define(stream: string): Promise<void>;
   remove(stream: string): Promise<void>;
   append(stream: string, event: KeptEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
-  /** The methods below work only if this is true. */
+  /** Returns true if this node leads the stream. `isFull` and `read` work only on the leader. */
   isLeader(stream: string): boolean;
-  /** Those with events whose leader is this node. */
+  /** Returns the non-empty backlog streams that this node leads. */
   listWaiting(): readonly string[];
   isFull(stream: string): boolean;
-  /** The first events that are not acknowledged; fewer if they are large. */
+  /** Reads the oldest unacknowledged events. Returns fewer than `eventsMax` if they are large. */
   read(stream: string, eventsMax: number): Promise<BacklogBatch>;
 }
 
-/** Events of a backlog, in their order. */
+/** Consecutive events of a backlog. */
 export interface BacklogBatch {
   readonly events: readonly BacklogEvent[];
-  /** Says that the sink has all of them. */
+  /** Confirms that the sink has accepted all events of the batch. */
   readonly acknowledge: () => Promise<void>;
-  /** The stream had no further event. */
+  /** True if the stream had no further events. */
   readonly isLast: boolean;
 }
 
-/** An event of a backlog. Its key chooses the node of the sink. */
+/** An event in a backlog. Its key selects the node of the sink that receives it. */
 export interface BacklogEvent extends KeptEvent {
   readonly key: string | undefined;
 }
 
-/** What became of an output. */
+/** The result of `keepOutput`. */
 export interface KeptOutput {
   readonly reached: number;
-  /** Gives `retry` only if the node stops. */
+  /** Resolves with `retry` only if the node stops. */
   readonly outcome: Promise<KeepOutcome>;
 }
 
-/** What can take events. The id of its subscription is its kind, a space and its name; see `subscriptionId` for partitions. */
+/**
+ * The kind of a sink. A sink's subscription id is its kind, a space and its name; see `subscriptionId` for partitions.
+ */
 export type SinkKind = 'stream' | 'bridge' | 'rule';
 
-/** What all nodes know of a sink. */
+/** The description of a sink that all nodes share. */
 export interface Sink {
   readonly kind: SinkKind;
   readonly name: string;
   readonly patterns: readonly string[];
-  /** Tells a stream from a removed one of the same name. Only its leader lists it. */
+  /** Distinguishes a stream from a removed one with the same name. Only the leader registers a stream. */
   readonly streamId?: string | undefined;
-  /** A stream that is a partition gets only the events whose key is its own. */
+  /** Set if the stream is a partition, which gets only the events whose key maps to it. */
   readonly partition?: Partition | undefined;
-  /** The group of a bridge or rule. Its strategy chooses the node for each event. */
+  /** The subscription group of a bridge or rule. The group's strategy chooses the node for each event. */
   readonly group?: string;
-  /** Where a rule keeps its state. If it runs on few nodes, the others keep replicas of these. */
+  /**
+   * The placement roles that store a rule's state. If the rule runs on few nodes, other nodes hold replicas of these
+   * roles.
+   */
   readonly roles?: readonly SinkRole[] | undefined;
-  /** While it is stuck, its events may be acknowledged from a backlog. */
+  /** Set if the sink's events may be stored in a backlog, and acknowledged, while the sink is stuck. */
   readonly takesBacklog?: true | undefined;
 }
 
-/** A role of placement. */
+/** A placement role: one kind of keys, divided into slots. */
 export interface SinkRole {
   readonly name: string;
   readonly slots: number;
   readonly strict: boolean;
 }
 
-/** The sinks of the cluster, as a node knows them. */
+/** This node's view of the sinks of the cluster. */
 export interface SinkDirectory {
-  /** By their ids. */
+  /** All registered sinks, by id. */
   readonly listed: ReadonlyMap<string, Sink>;
-  /** Those of all versions on nodes with replication, each as the newest one has it; `undefined` if there is no such node. */
+  /**
+   * Returns the roles of all versions of a sink on nodes with replication. The newest definition of each role wins.
+   * Returns `undefined` if there is no such node.
+   */
   rolesOf(id: string): readonly SinkRole[] | undefined;
-  /** The nodes with replication that run a bridge or rule, also those that are away. */
+  /** Returns the nodes with replication that run a bridge or rule, including offline ones. */
   nodesOf(id: string): readonly string[];
-  /** Hears of each change. It gets the id of a sink that is deleted, which may be before or after the list shows that. */
+  /**
+   * Calls the listener after each change. For a deleted sink it passes the id, either before or after `listed` reflects
+   * the deletion.
+   */
   listen(listener: (deletedId: string | undefined) => void): Unlisten;
 }
 
 /** A sink that runs on this node. */
 export interface SinkClaim extends Sink {
-  /** This node takes its own events, whatever the group would choose. That suits a rule with state, which forwards each event to the owner of its key anyway. */
+  /**
+   * If true, this node handles its own events, whichever node the group would choose. That suits a stateful rule, which
+   * forwards each event to the owner of its key anyway.
+   */
   readonly isLocalFirst?: boolean;
   /**
-   * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.
-   * `overloaded` can begin a backlog, unless its details have `isBackpressure`: the event waits for a full queue that refuses.
-   * `isOwn`: this node has made the id and has sent it nowhere before, so the event never comes again after a success.
+   * Accepts an event for a bridge or rule; streams do not set it. Resolves when the event would survive the loss of
+   * this node.
+   *
+   * The errors `invalid-value`, `invalid-topic` and `too-large` are permanent. `overloaded` can start a backlog, unless
+   * its details have `isBackpressure`, which means that the event waits for a full queue that rejects new entries.
+   *
+   * `isOwn` is true if this node generated the id and has not sent the event anywhere before, so no duplicate can
+   * follow a success.
    */
   readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
 }
 
-/** An event on its way to a sink. */
+/** An event that is delivered to a sink. */
 export interface KeptEvent extends Omit<BusEvent, 'captures'> {
-  /** The same in each repetition, and unique in all clusters. */
+  /** The id for deduplication. It is the same in every retry, and unique across clusters. */
   readonly id: string;
-  /** For an event of a backlog: when it was stored there, by the wall clock. */
+  /** The wall-clock time at which the event was stored in a backlog, if it comes from one. */
   readonly timeMs?: number;
 }
 
-/** See `Sinks.claim`. Its methods do nothing after a later claim of the same sink. */
+/**
+ * The handle of a sink that `Sinks.claim` has registered. Its methods do nothing after a later claim of the same sink.
+ */
 export interface Claim {
-  /** Resolves when no node acknowledges without this sink, or after a few seconds without a registry. */
+  /**
+   * Resolves when no node can acknowledge an event without this sink, or after a few seconds if the registry is
+   * unavailable.
+   */
   known(): Promise<void>;
-  /** The sink stops here, and still counts: it moves, or its node stops. */
+  /** Stops the sink on this node but leaves it registered, because it is moving or the node is stopping. */
   release(): void;
-  /** A bridge or rule goes on at other nodes. It counts for some more seconds, in which they start it. */
+  /**
+   * Hands a bridge or rule over to other nodes. Its entry stays for some seconds, so that they have time to start it.
+   */
   handOver(): void;
-  /** A bridge or rule will not run on this node again. Resolves like `Sinks.remove`. */
+  /** Unregisters a bridge or rule that will not run on this node again. Resolves like `Sinks.remove`. */
   withdraw(): Promise<void>;
 }

@@ -4,7 +4,10 @@ import type { Silence } from './sink-queue.js';
 
 const namesMax = 5;
 
-/** Tells an operator of the sinks that a new registry lacks; `undefined` if there are none. */
+/**
+ * Returns the warning about _awaited_ sinks, which existed in a lost registry and have not been started since. Returns
+ * `undefined` if there are none.
+ */
 export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefined {
   const awaited = [...sinks].filter(({ isAwaited }) => isAwaited === true);
   const [first] = awaited;
@@ -19,7 +22,10 @@ export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefi
   };
 }
 
-/** Explains a sink that takes nothing. `nodes` run it or keep its data. Nobody is told to give it up while one of them is a member. */
+/**
+ * Returns the cause and the remedy for a sink that accepts no events. `nodes` are the nodes that run it or store its
+ * data. The remedy never suggests deleting the sink while one of them is a member, unless the sink is awaited.
+ */
 export function explainSilence(
   sink: SinkEntry,
   nodes: readonly string[],
@@ -31,7 +37,7 @@ export function explainSilence(
   }
   const away = nodes.filter((node) => !running.includes(node));
   const start = away.length === 0 ? '' : ` Start the missing nodes (${away.join(', ')}).`;
-  // A rule answers only when its outputs are stored.
+  // A rule responds only when its outputs are stored, so the cause may be downstream.
   const first =
     sink.kind === 'rule'
       ? 'If it writes to a stream or bridge, see whether that one is full. Otherwise check'
@@ -43,7 +49,7 @@ export function explainSilence(
   };
 }
 
-/** What an operator can do about a sink that is away. */
+/** Returns the remedy for a sink whose nodes are offline. */
 function toRemedy(sink: SinkEntry): string {
   const { kind, name, isAwaited } = sink;
   const path = entryToPath({ kind, name, isAwaited });

@@ -11,7 +11,6 @@ import type { SinkList } from './sink-list.js';
 import type { Delivery, Silence } from './sink-queue.js';
 import type { LeftEvents } from './sinks-contract.js';
 
-/** What the backlogs need. */
 export interface BacklogsDeps {
   readonly registry: () => Pick<Registry, 'commit'>;
   readonly list: SinkList;
@@ -19,51 +18,83 @@ export interface BacklogsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: Concerns;
-  /** See `OwnSinksDeps.announce`. */
+  /** Resolves when every other node has the latest changes of the list of sinks, or has lost its lease. */
   readonly announce: () => Promise<void>;
-  /** False while a member has an earlier release, whose reports would overtake a backlog. */
+  /**
+   * Returns false while a member runs an older release without backlogs, whose reports would overtake those in a
+   * backlog.
+   */
   readonly isKnownToAll: () => boolean;
-  /** Gives events to the nodes of a sink. It never rejects. */
+  /** Delivers events to the nodes of a sink, and resolves with those that were not accepted. Never rejects. */
   readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<LeftEvents>;
   readonly explain: (id: string) => Silence | undefined;
 }
 
-/** What the leader of a backlog remembers. */
+/** The state that the leader of a backlog stream holds while it drains the backlog. */
 interface Drain {
-  /** The events of the last reading that the sink lacks. Only these are retried: during a long wait the sink forgets the ids of the others, and would process them twice. */
+  /**
+   * The events of the last read that the sink has not accepted yet. Only these are retried: during a long wait the sink
+   * forgets the ids of the others, and would process them twice.
+   */
   batch?: BacklogBatch | undefined;
+  /** Why the last delivery left events unaccepted. It is shown in the warning. */
   cause?: string | undefined;
-  /** The size of the next reading. It doubles while the sink takes whole batches, or one batch at a time could stay behind the devices for ever. */
+  /**
+   * Size of the next read. It doubles while the sink accepts whole batches, because small sequential batches might
+   * never catch up with the devices.
+   */
   eventsMax: number;
-  /** A new backlog is empty, and would seem caught up before the nodes have appended their waiting events. So it does not close before this time. */
+  /**
+   * The earliest time at which the backlog may close. A new backlog is empty, and would seem caught up before the nodes
+   * have appended their queued events.
+   */
   closesFromMs: number;
   isRunning: boolean;
   clearConcern?: () => void;
 }
 
-/** The longest time between two decisions about the state. It also limits how long a closing backlog holds reports back. */
+/**
+ * Maximum time between two decisions about a backlog's state. It also limits how long a closing backlog holds reports
+ * back.
+ */
 const roundMs = 1000;
-/** See `Drain.closesFromMs`. */
+/** Minimum time that a new backlog stays open, so that the nodes can append their queued events. */
 const openMinMs = 2000;
-/** A stuck queue asks for a backlog in each of its ticks. This is the pause between two attempts to open one. */
+/** Delay between two attempts to open a backlog. A stuck queue requests one on every tick. */
 const openAgainMs = 1000;
 /**
- * The first size of a batch, and that for a stuck sink. A rule forwards this many events to a slot of its state in one call, so they keep their order
- * even if it refuses some.
+ * The initial batch size, also used while the sink is stuck. A rule forwards this many events to a slot of its state in
+ * one call, so they stay in order even if it rejects some.
  */
 const batchEventsMin = 250;
-/** After a failover, the next leader repeats the unacknowledged batch. A slot of a rule's state remembers at least this many ids, so it recognizes all the duplicates. */
+/**
+ * The maximum batch size. After a failover, the new leader resends the unacknowledged batch. A slot of a rule's state
+ * remembers at least this many ids, so it detects all duplicates.
+ */
 const batchEventsMax = 2000;
 
 /**
- * Keeps the events of a stuck rule or bridge in a stream, so that they can be acknowledged. The leader of that stream gives them to the sink.
+ * Stores the events of a stuck rule or bridge in a stream (its _backlog_), so that they can still be acknowledged. The
+ * leader of that stream delivers them to the sink.
  *
- * No event may go directly to a sink while an earlier one is in its backlog. So the registry has the state of each backlog, and all nodes hold their
- * events back between the two ways: none → `opening` → `open` or `full` → `closing` → none. Each write names the revision that it has seen.
+ * Invariant: no event goes directly to a sink while an earlier one is in its backlog. The state of each backlog is
+ * therefore a registry key, and all nodes hold their events back while it switches between the two paths.
+ *
+ * - No key: events go directly to the sink. Any node whose queue is stuck can write `opening`. The stream's leader
+ *   makes the later transitions.
+ * - `opening`: nodes hold events back. Once all nodes know that, the state becomes `open`.
+ * - `open`: nodes append events to the stream. When the sink has caught up, the state becomes `closing`.
+ * - `full`: like `open`, but only the outputs of rules are appended.
+ * - `closing`: nodes hold events back. Once all nodes know that, the leader delivers the rest and deletes the key. If
+ *   that takes more than one round, it reopens the backlog.
+ *
+ * Every write is conditional on the revision that the writer has seen.
  */
 export class Backlogs {
   readonly #deps: BacklogsDeps;
+  /** Ids of the sinks for which this node has recently tried to open a backlog. */
   readonly #opening = new Set<string>();
+  /** The backlogs whose stream this node leads, by sink id. */
   readonly #drains = new Map<string, Drain>();
   #isStopped = false;
 
@@ -71,7 +102,7 @@ export class Backlogs {
     this.#deps = deps;
   }
 
-  /** Begins the backlog of a sink, if it may have one. */
+  /** Opens a backlog for a sink, if the sink supports one. */
   open(id: string): void {
     const { list, streams, isKnownToAll, clock, logger } = this.#deps;
     const stream = sinkIdToBacklog(id);
@@ -87,24 +118,32 @@ export class Backlogs {
       .then(() => this.#opening.delete(id));
   }
 
-  /** Like `SinkQueueDeps.send`, for a sink that has a backlog. */
+  /**
+   * Appends an event to the backlog of a sink. Returns `undefined` if the backlog is not open, in which case the event
+   * must wait.
+   */
   send(id: string, { event, key, untilMs }: Delivery, isOnBeat: boolean): Promise<unknown> | undefined {
     const { list, streams } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (!this.#isOpen(id)) return undefined;
-    // The outputs of rules have no deadline. They may pass the limit, or a rule that gets its own outputs could never go on.
+    // The outputs of rules, which have no deadline, may exceed the limit. Otherwise a rule that consumes its own
+    // outputs would deadlock.
     if (list.backlogs.get(id) === 'full' && untilMs !== Infinity) {
       const details = { reason: 'backlog' };
       return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`, { details }));
     }
     return streams.append(stream, event, isOnBeat, key).then(() => {
-      // If the backlog began to close during the append, the last read of its leader may have missed this record. The queue then retries, with the same id.
+      // If the backlog started to close during the append, the leader's last read may have missed this record. Fail, so
+      // that the queue retries with the same id.
       if (list.isFresh && this.#isOpen(id)) return undefined;
       throw new ClusterError('unavailable', 'its backlog is ending');
     });
   }
 
-  /** Goes on with all backlogs. With `findsStray` also with records that have no key, as after the loss of the registry. */
+  /**
+   * Advances all backlogs. With `findsStray`, also reopens backlog streams that have records but no registry key, as
+   * after the loss of the registry.
+   */
   tick(findsStray: boolean): void {
     const { list, streams, logger } = this.#deps;
     if (!list.isFresh) return;
@@ -120,16 +159,19 @@ export class Backlogs {
     }
   }
 
-  /** Gives up what waits for a sink that was deleted. */
+  /** Discards the backlog of a deleted sink. */
   async remove(id: string): Promise<void> {
     const { streams, logger } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (!streams.has(stream)) return;
-    // All nodes of the sink do this, so the stream may be gone.
+    // Every node of the sink does this, so the stream may already be gone.
     await streams.remove(stream).catch((error: unknown) => logger.info('a backlog was not removed', { stream, error }));
   }
 
-  /** Ends the backlog of a deleted sink, but keeps its stream. If the sink returns, `tick` finds the records. */
+  /**
+   * Deletes the registry key of a deleted sink's backlog, but retains its stream. If the sink is restored, `tick` finds
+   * the records.
+   */
   async setAside(id: string): Promise<void> {
     const { list, logger } = this.#deps;
     if (!list.backlogs.has(id)) return;
@@ -150,7 +192,8 @@ export class Backlogs {
   async #advance(id: string): Promise<void> {
     const { list, streams, clock } = this.#deps;
     const stream = sinkIdToBacklog(id);
-    // Somebody has removed the stream. A sink gets an empty one, whose leader ends the backlog in the usual way.
+    // The stream was removed. If the sink still exists, create an empty stream, whose leader then closes the backlog
+    // normally.
     if (!streams.has(stream)) {
       if (list.newest.has(id)) return this.open(id);
       return this.#write(id, undefined, list.revisionOf(backlogPath(id)));
@@ -171,7 +214,10 @@ export class Backlogs {
     }
   }
 
-  /** Returns true if the next round must follow at once. */
+  /**
+   * Delivers events for up to `roundMs`, and writes the backlog's next state. Returns true if the next round must
+   * follow immediately.
+   */
   async #round(id: string, drain: Drain): Promise<boolean> {
     const { list, streams, clock, announce } = this.#deps;
     const [state, revision] = [list.backlogs.get(id), list.revisionOf(backlogPath(id))];
@@ -188,7 +234,10 @@ export class Backlogs {
     return next === 'closing' || end === 'behind';
   }
 
-  /** `caught-up`: the sink has all that the stream had at the call. */
+  /**
+   * Delivers batches for up to `roundMs`. `caught-up` means that the sink has every event that was in the stream at the
+   * time of the call.
+   */
   async #drainSome(id: string, drain: Drain): Promise<'caught-up' | 'behind' | 'stuck'> {
     const { streams, clock, deliver } = this.#deps;
     const stream = sinkIdToBacklog(id);
@@ -233,7 +282,7 @@ export class Backlogs {
     });
   }
 
-  /** Does nothing if the key has another revision. */
+  /** Writes the state of a backlog, or deletes its key. Does nothing unless the key is still at `revision`. */
   async #write(id: string, value: BacklogState | undefined, revision: number): Promise<void> {
     const { registry, list } = this.#deps;
     const { salt } = list;
@@ -241,8 +290,9 @@ export class Backlogs {
     const path = backlogPath(id);
     const conditions = [{ path, revision }];
     if (revision === 0) {
-      // This commit also writes the salt, which must not reach a registry that has replaced ours. "The key is missing" holds there too, so it also demands an
-      // unchanged entry of the sink. A condition on the root would do the same, but then only one of many backlogs could change at a time.
+      // This commit also writes the salt, which must not be written to a recreated registry. The backlog's key is
+      // missing there too, so also require an unchanged entry of the sink. A condition on the root key would work as
+      // well, but then only one of many backlogs could change at a time.
       const [entry] = list.entriesOf(id);
       if (entry === undefined) return;
       conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });
@@ -258,7 +308,7 @@ export class Backlogs {
   }
 }
 
-/** All these events are left because of one error. */
+/** Returns the result of a batch delivery in which all events failed with the same error. */
 export function leaveAll(events: readonly unknown[], error: unknown): LeftEvents {
   return { indexes: [...events.keys()], cause: withoutCode(errorText(error)) };
 }

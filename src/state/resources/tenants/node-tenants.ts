@@ -13,9 +13,11 @@ import { checkName, noTenant, ownerOf, refuseRemoving, withoutTenant } from './t
 import { type TenantDeps, TenantRemover } from './tenant-remover.js';
 import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wires.js';
 
-/** A person waits for these searches. */
+/** Timeout of a search for a tenant's data. It is short, because an operator waits for the result. */
 const searchMs = 5000;
-/** A shorter wait of the senders is part of a burst. */
+/**
+ * How long a tenant's clients must be throttled before a warning is raised. Shorter waits are normal during a burst.
+ */
 const heldBackMs = 2000;
 const waitCauses: Readonly<Record<WaitCause, { readonly reason: string; readonly remedy: string }>> = {
   steps: { reason: 'its rules lack steps', remedy: 'Send fewer messages, or make the rules simpler.' },
@@ -83,7 +85,10 @@ export class NodeTenants {
     });
   }
 
-  /** Lets `apply` add a deleted tenant again, and resolves with the data that it will get. */
+  /**
+   * Deletes the deletion marker of a tenant, so that `apply` can add it again. Resolves with a report of the data that
+   * the tenant will inherit.
+   */
   async restore(name: string): Promise<TenantReport> {
     const { host, mirror } = this.#deps;
     const report = await this.info(name);
@@ -93,7 +98,10 @@ export class NodeTenants {
     return report;
   }
 
-  /** Resolves with what the tenant has. If confirmed, its removal has begun by then, and nothing can stop it. */
+  /**
+   * Resolves with a report of what the tenant owns. With `isConfirmed`, also starts the removal, which cannot be
+   * cancelled.
+   */
   async remove(name: string, isConfirmed: boolean): Promise<TenantReport> {
     const report = await this.info(name);
     if (report.state === 'absent' && report.obstacles.length === 0) throw noTenant(name);
@@ -101,7 +109,7 @@ export class NodeTenants {
     this.#requireNewNodes();
     const id = `tenant/${name}`;
     const { drafts } = await readSources([{ file: id, text: `kind: tenant\nname: '${name}'\n` }], this.#digest);
-    // The data of a deleted tenant needs a resource too, which holds the name.
+    // A deleted tenant has no resource, so create a minimal one, which reserves the name while its data is removed.
     const bare = must(drafts.get(id), 'the document of a tenant').resource;
     await this.#deps.editor.change(`remove ${id}`, (resources) => {
       const rest = withoutTenant(resources, name);
@@ -132,7 +140,7 @@ export class NodeTenants {
     }));
   }
 
-  /** No tenant is suspended beside an older node, but one can join later. */
+  /** Warns if a node of an older release, which would admit suspended tenants, has joined after a suspension. */
   #findOpenDoors(): readonly Concern[] {
     const { host, mirror } = this.#deps;
     const older = findOlderNodes(host.rpc.instances(resourceService.name));

@@ -17,10 +17,12 @@ const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 
 const to = flag('--to <DAY>', 'the last day; today by default');
 const search = flag('--search <TEXT>', 'a part of user, action, subject or result');
 const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', whole);
-/** The nodes answer only with what belongs to `name`. */
+/** Handling of a tenant's login. The input is restricted to its own `name`, so the output needs no filtering. */
 const tenants = { input: toOwnWish, output: unchanged, isLocal: true } as const;
 
-/** What the operator can read about each tenant, and a tenant about itself. */
+/**
+ * Operations that report usage, quotas and audit entries. The operator can query any tenant, and a tenant only itself.
+ */
 export const reportOperations = [
   defineOperation({
     summary: 'show the messages, bytes, connections, devices and storage of each day, for one tenant or for all',
@@ -93,7 +95,10 @@ function toOwnWish<Wish extends TenantWish>(given: Wish, tenant: string): Wish {
   return { ...given, name: tenant };
 }
 
-/** It fails after the rows if a node is missing, so that no script writes a bill from a part of them. */
+/**
+ * Prints the usage. If a node did not respond, throws after printing, so that a script does not bill from incomplete
+ * rows.
+ */
 function showUsage(work: GuestWork, report: UsageReport, { csv }: { readonly csv: boolean }): void {
   const cells = usageToCells(report.rows);
   work.print(report, csv ? cells.map((row) => row.join(',')) : alignCells(cells));

@@ -6,32 +6,35 @@ import { registry } from '../../registry/feature.js';
 import { resourceService } from '../api/resource-changes.js';
 import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.js';
 
-/** Has a key for each node with a data folder that has seen a tenant. Members forget a node that is away, and this list does not. */
+/**
+ * Registry path with one child key for each node that has a data directory and has seen a tenant. Unlike the
+ * membership, this list includes offline nodes.
+ */
 export const tenantNodesPath = '/scalebus/tenant-nodes';
 
-/** What all nodes have of some tenants. */
+/** The merged result of searching all nodes for the data of some tenants. */
 export interface ClusterFindings {
-  /** By tenant, and then by sort. A tenant without things is left out. */
+  /** Item counts by tenant, and then by item type. A tenant without items is omitted. */
   readonly counts: ReadonlyMap<string, Readonly<Record<string, number>>>;
   /** The bytes that each tenant stores, without replicas. */
   readonly sizes: ReadonlyMap<string, number>;
-  /** Those of the nodes that have answered. They usually pass within seconds. */
+  /** Reasons why the results of the responding nodes may be incomplete. They usually clear within seconds. */
   readonly doubts: readonly string[];
-  /** The doubts, and the nodes that could not be asked. */
+  /** All reasons why the result may be incomplete: `doubts`, and the nodes that could not be queried. */
   readonly obstacles: readonly string[];
 }
 
-/** The answers of all nodes. */
+/** The responses to a call on all nodes, and the nodes that could not be called. */
 export interface TenantAnswers<Answer> extends NodeAnswers<Answer> {
-  /** Listed nodes that do not run. */
+  /** Nodes under `tenantNodesPath` that are offline, but not declared lost. */
   readonly away: readonly string[];
-  /** The same, if they are declared lost. */
+  /** Nodes under `tenantNodesPath` that are offline and declared lost. */
   readonly lost: readonly string[];
   /** Nodes of an earlier release, which lack the method. */
   readonly older: readonly string[];
 }
 
-/** Calls a method on each node, and names all nodes that may have something of tenants and give no answer. */
+/** Calls a method on every node. The result also names each node that may hold tenant data but did not respond. */
 export async function askTenantNodes<W extends Wire>(
   host: FeatureHost,
   wire: W,
@@ -48,7 +51,7 @@ export async function askTenantNodes<W extends Wire>(
   return { answers, missing, older, away, lost: gone.filter((node) => lost.includes(node)) };
 }
 
-/** Asks each node. It changes nothing. */
+/** Searches every node for the data of the given tenants, without changing anything. */
 export async function searchCluster(
   host: FeatureHost,
   query: TenantQuery,

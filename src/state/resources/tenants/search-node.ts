@@ -2,33 +2,35 @@ import { errorText, withoutCode } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { type RemoveThing, tenantParts, type TenantSearch } from '../../../host/tenant-part.js';
 
-/** The things of one sort that a node has found of a tenant. */
+/** The number of items of one type (`what`) that a node has found for one tenant. */
 export interface FoundCount {
   readonly tenant: string;
   readonly what: string;
   readonly count: number;
-  /** Of the things whose data this node has. */
+  /** Total size of the items whose data is stored on this node. */
   readonly bytes: number;
-  /** Other nodes count the same things. */
+  /** True if other nodes count the same items, so that their counts must not be summed. */
   readonly isShared: boolean;
 }
 
-/** What a node has of some tenants, and why it may have more. */
+/**
+ * The result of searching one node for the data of some tenants. `doubts` lists the reasons why it may be incomplete.
+ */
 export interface NodeFindings {
   readonly counts: readonly FoundCount[];
   readonly doubts: readonly string[];
 }
 
-/** A thing that can be removed. */
+/** An item of a tenant's data, with the function that removes it. */
 export interface FoundThing {
   readonly what: string;
   readonly remove: RemoveThing;
 }
 
-/** A later search finds the rest. */
+/** Maximum number of removable items that one search returns. The next search finds the rest. */
 const thingsMax = 50_000;
 
-/** Asks each feature of this node. It changes nothing. */
+/** Searches every feature of this node for the data of the given tenants, without changing anything. */
 export async function searchNode(
   host: FeatureHost,
   names: readonly string[],

@@ -12,7 +12,7 @@ const view = { right: ['view', 'resources'] } as const;
 const change = { right: ['manage', 'resources'], audit: ['name'] } as const;
 const askAgainMs = 1000;
 
-/** What the operator can do with a whole tenant. They all refuse the logins of tenants. */
+/** Operations with which the operator manages tenants. None of them is available to a tenant's login. */
 export const tenantOperations = [
   defineGroup('tenant', 'show tenants and their usage, and suspend or remove them'),
   defineOperation({
@@ -75,7 +75,7 @@ export const tenantOperations = [
     summary: 'show everything that a tenant owns; if confirmed, start removing it permanently',
     input: fields({ name, yes }),
     wire: wires.remove,
-    // The audit log takes only `true` as a yes.
+    // Only the value `true` confirms the removal, because the audit log records any other value as unconfirmed.
     relay: (asked, { call }) => call({ name: asked.name, yes: readField(asked, 'yes') === true }),
     http: 'POST /api/tenants/remove',
     audit: ['name', ['yes', '(confirmed)', '(only asked)']],

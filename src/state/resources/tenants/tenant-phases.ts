@@ -4,17 +4,20 @@ import { tenantName } from '../../../base/tenant-names.js';
 import type { ResourceChange } from '../api.js';
 import { kindOf, type ResourceSet, type StoredResource, tenantOf } from '../stored-resource.js';
 
-/** The tenant that a resource is, or belongs to. */
+/** Returns the tenant that a resource defines or belongs to. */
 export function ownerOf(id: string): string | undefined {
   return kindOf(id) === 'tenant' ? id.slice('tenant/'.length) : tenantOf(id);
 }
 
-/** The resources without a tenant and all that it has. */
+/** Returns the resources without the given tenant and the resources that it owns. */
 export function withoutTenant(resources: ResourceSet, tenant: string): Map<string, StoredResource> {
   return new Map([...resources].filter(([id]) => ownerOf(id) !== tenant));
 }
 
-/** The applied documents of suspended tenants, which keep that phase. Throws like `refuseRemoving`. */
+/**
+ * Returns those of the `given` resources that are suspended tenants, with their stored phase, so that an `apply` does
+ * not resume them. Throws like `refuseRemoving`.
+ */
 export function keepPhases(given: readonly StoredResource[], known: ResourceSet): readonly StoredResource[] {
   refuseRemoving(given, known);
   return given.flatMap((resource) => {
@@ -33,14 +36,14 @@ export function refuseRemoving(changed: readonly Pick<ResourceChange, 'id'>[], k
   }
 }
 
-/** Throws `invalid-options` unless it can be the name of a tenant. */
+/** Throws `invalid-options` unless `name` is a valid tenant name. */
 export function checkName(name: unknown): asserts name is string {
   if (typeof name !== 'string' || !tenantName.pattern.test(name)) {
     throw optionError('name', `give ${tenantName.expected}`, name);
   }
 }
 
-/** The error for a name that no tenant has. */
+/** Creates the error for an unknown tenant. */
 export function noTenant(name: string): ClusterError {
   return new ClusterError('not-found', `there is no tenant ${name}: see scalebus tenant ls`);
 }

@@ -17,7 +17,7 @@ import { type FoundThing, type NodeFindings, searchNode } from './search-node.js
 import { ownerOf } from './tenant-phases.js';
 import { type TenantQuery, tenantWires } from './tenant-wires.js';
 
-/** What the life of tenants is built on. */
+/** Dependencies shared by the classes that manage the lifecycle of tenants. */
 export interface TenantDeps {
   readonly host: FeatureHost;
   readonly mirror: ResourceMirror;
@@ -25,27 +25,43 @@ export interface TenantDeps {
   readonly editor: ResourceEditor;
 }
 
-/** One removal on this node. It stores nothing: after a restart, the search finds what is left. */
+/**
+ * The progress of one tenant's removal on this node. It is not persisted: after a restart, a new search finds the
+ * remaining data.
+ */
 interface Removal {
   readonly tenant: string;
-  /** Of the commit that began it. A later tenant of that name has another one. */
+  /**
+   * Revision of the commit that started the removal. It distinguishes this tenant from a later one with the same name.
+   */
   readonly revision: number;
+  /** True while a round is deleting items. */
   isRemoving: boolean;
-  /** Why the last round has left something. */
+  /** The error that kept the last round from removing everything. */
   trouble: string | undefined;
-  /** The nodes that could not be asked. Only the node that ends the removal knows them. */
+  /** Messages about the nodes that could not be queried. Only the node that completes the removal sets them. */
   obstacles: readonly string[];
 }
 
-/** A search reads all keys of a node, so one that waits for another node repeats it seldom. */
+/**
+ * Backoff between rounds. A search reads all keys of a node, so a removal that waits for another node must not repeat
+ * it often.
+ */
 const pauses = { backoffMs: 250, backoffMaxMs: 10_000 };
 const removedAtOnce = 32;
 const searchMs = 60_000;
 
-/** Removes what this node has of the tenants in the phase `removing`. The first node also ends a removal when no node has anything. */
+/**
+ * Deletes this node's data of every tenant whose resource is in the phase `removing`.
+ *
+ * Each node repeats rounds of searching and deleting until the tenant's resource is gone or has another revision. A
+ * node deletes nothing until it has stopped the tenant's resources. The first node that offers the search method also
+ * completes the removal: it erases the tenant's resource once no node reports any data or obstacle.
+ */
 export class TenantRemover {
   readonly #deps: TenantDeps;
   readonly #removals = new Map<string, Removal>();
+  /** True once this node has started to register itself under `tenantNodesPath`. */
   #isListed = false;
 
   constructor(deps: TenantDeps) {
@@ -54,14 +70,17 @@ export class TenantRemover {
     concernsOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toConcerns));
   }
 
-  /** Answers another node. */
+  /** Handles a search request from another node. */
   async search({ tenants, revision }: TenantQuery): Promise<NodeFindings> {
     const early = tenants.flatMap((tenant) => (revision === undefined ? [] : (this.#findWork(tenant, revision) ?? [])));
     const { counts, doubts } = await searchNode(this.#deps.host, tenants);
     return { counts, doubts: [...early, ...doubts] };
   }
 
-  /** Why this node may yet change something of the tenant. A later tenant of that name must not meet it. */
+  /**
+   * Returns the reason why this node may still change the tenant's data. The removal must wait for that, or a later
+   * tenant with the same name could be affected.
+   */
   #findWork(tenant: string, revision: number): string | undefined {
     if (!this.#hasStopped(tenant, revision)) return 'it still runs resources of the tenant';
     const removal = this.#removals.get(tenant);
@@ -116,7 +135,7 @@ export class TenantRemover {
     if (this.#removals.get(removal.tenant) === removal) this.#removals.delete(removal.tenant);
   }
 
-  /** Resolves with the number of things that it has found. */
+  /** Runs one round of deletions on this node. Resolves with the number of items found. */
   async #removeHere(removal: Removal): Promise<number> {
     const { host, mirror } = this.#deps;
     if (!this.#hasStopped(removal.tenant, removal.revision)) return 0;
@@ -127,7 +146,8 @@ export class TenantRemover {
     }
     removal.isRemoving = true;
     try {
-      // After the search, and from the registry: the copy of a node that was away can be older than the next tenant of this name.
+      // Check again after the search, with the registry's current state. The mirror of a node that was offline can
+      // predate a new tenant with the same name.
       if (this.#isDue(removal, (await mirror.current()).log)) removal.trouble = await this.#removeAll(removal, things);
     } finally {
       removal.isRemoving = false;
@@ -135,7 +155,7 @@ export class TenantRemover {
     return counts.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** Resolves with the first failure. */
+  /** Removes the items in batches. Resolves with the message of the first failure, if any. */
   async #removeAll(removal: Removal, things: readonly FoundThing[]): Promise<string | undefined> {
     const { host, mirror } = this.#deps;
     let trouble: string | undefined;
@@ -153,7 +173,10 @@ export class TenantRemover {
     return trouble;
   }
 
-  /** It searches twice, because a slot can move from a node that has not answered yet to one that has. */
+  /**
+   * Erases the tenant's resource if no node has data left. Searches twice, because during a search a slot can move from
+   * a node that has not responded yet to one that has.
+   */
   async #endIfDone(removal: Removal): Promise<void> {
     const { host, editor } = this.#deps;
     const { tenant, revision } = removal;

@@ -22,10 +22,10 @@ import {
 import { mergeRows, toDay, type UsageRow } from './usage-days.js';
 import { ledgerOf } from './usage-ledger.js';
 
-/** A person waits for these answers. */
+/** Timeout of the calls to other nodes. It is short, because a user waits for the report. */
 const answerMs = 5000;
 const usualDays = 31;
-/** The rows that one node gives in one answer. More would hold up the node. */
+/** Maximum number of rows in the response of one node. More would block its event loop. */
 const usageRowsMax = 40_000;
 
 /** The usage of one tenant or of all, summed over the nodes. */
@@ -42,18 +42,21 @@ export async function reportUsage(host: FeatureHost, wish: UsageWish): Promise<U
   const rows = mergeRows(asked.answers.flatMap(({ answer }) => answer));
   const isKnown = name === undefined || host.parts.access.findTenant(name) !== undefined;
   const missing = listMissing(asked);
-  // A wrong name must not look like a bill of nothing.
+  // A mistyped name must fail, instead of looking like a tenant without usage.
   if (!isKnown && rows.length + missing.length === 0) throw noTenant(name);
   return { from, to, rows, missing, lost: asked.lost };
 }
 
-/** The part of this node. One row too many says that there are more. */
+/**
+ * Returns the usage that this node has counted. The result has up to `usageRowsMax` + 1 rows, so that the caller can
+ * detect an overflow.
+ */
 export function readUsageHere(host: FeatureHost, { name, from = '', to = '' }: UsageWish): readonly UsageRow[] {
   const rows = ledgerOf(host).read(name);
   return rows.filter(({ day }) => day >= from && day <= to).slice(0, usageRowsMax + 1);
 }
 
-/** The limits that a tenant has, and how much of each it uses now. */
+/** Returns the quotas of a tenant, and its current use of each. */
 export async function reportQuotas(host: FeatureHost, name: string | undefined): Promise<QuotaReport> {
   checkName(name);
   const tenant = host.parts.access.findTenant(name);
@@ -73,13 +76,13 @@ export async function reportQuotas(host: FeatureHost, name: string | undefined):
   return { rows: [...ofNodes, ...ofCluster.filter((one) => one !== undefined)], missing: listMissing(asked) };
 }
 
-/** What a tenant holds on this node, by the field of its quota. */
+/** Returns a tenant's current use of its quotas on this node, keyed by the quota's field name. */
 export function readQuotasHere(host: FeatureHost, name: string): Readonly<Record<string, number>> {
   const { owner } = toTenantPayer({ name }, undefined);
   return Object.fromEntries(heldKinds.map((kind) => [quotaNames[kind], usageOf(host).countHeld(owner, kind)]));
 }
 
-/** The newest entries of the logins of a tenant, as the tenant sees them. */
+/** Returns the newest audit entries of a tenant's logins, as the tenant sees them. */
 export async function reportAudit(host: FeatureHost, { name, search = '', limit }: AuditWish): Promise<AuditReport> {
   checkName(name);
   if (typeof search !== 'string') throw optionError('search', 'give a string', search);
@@ -90,7 +93,10 @@ export async function reportAudit(host: FeatureHost, { name, search = '', limit 
   return { rows: rows.slice(0, most), hasMore: rows.length > most, missing: listMissing(asked) };
 }
 
-/** A tenant reads this too, so it has no text of an error, which may name an address. */
+/**
+ * Lists the nodes that did not contribute to a report. The original error messages are omitted, because tenants read
+ * this list and an error may contain an address.
+ */
 function listMissing({ away, missing, older }: TenantAnswers<unknown>): readonly MissingNode[] {
   return [
     ...away.map((node) => ({ node, error: 'it is away' })),

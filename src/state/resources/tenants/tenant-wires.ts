@@ -12,36 +12,42 @@ import { resourceService as service } from '../api/resource-changes.js';
 import type { NodeFindings } from './search-node.js';
 import type { UsageRow } from './usage-days.js';
 
-/** A tenant and its state. `deleted`: it has no document, but data or the marker of its deletion. `absent`: it has none of these. */
+/**
+ * A tenant and its state. `deleted`: it has no document, but data or a deletion marker remains. `absent`: nothing of it
+ * exists.
+ */
 export interface TenantRow {
   readonly name: string;
   readonly state: 'active' | 'suspended' | 'removing' | 'deleted' | 'absent';
 }
 
-/** All that a tenant has. */
+/** A summary of everything that a tenant owns. */
 export interface TenantReport extends TenantRow {
-  /** The number of its things of each sort, such as `devices`. */
+  /** The number of items of each type, such as `devices`. */
   readonly has: Readonly<Record<string, number>>;
-  /** Why it may have more, such as a node that is away. A removal waits for these. */
+  /** Reasons why the counts may be incomplete, such as an offline node. A removal waits until there are none. */
   readonly obstacles: readonly string[];
 }
 
-/** Asks a node what it has of some tenants. */
+/** A request to search a node for the data of some tenants. */
 export interface TenantQuery {
   readonly tenants: readonly string[];
-  /** That of the commit which began their removal. A node that has not applied it has a doubt. */
+  /**
+   * Revision of the commit that started their removal. A node that has not applied it yet reports its result as
+   * uncertain (`doubts`).
+   */
   readonly revision?: number | undefined;
 }
 
 type Named = { readonly name: string };
 
-/** The login of a tenant need not give its name. */
+/** A request about one tenant. A tenant's own login may omit the name. */
 export type TenantWish = { readonly name?: string | undefined };
 
-/** The first and the last day, such as `2026-01-31`. */
+/** A request for the usage between two days, inclusive, such as `2026-01-31`. */
 export type UsageWish = TenantWish & { readonly from?: string | undefined; readonly to?: string | undefined };
 
-/** Asks for the newest entries that contain a text. */
+/** A request for the newest audit entries that contain the string `search`. */
 export type AuditWish = TenantWish & { readonly search?: string | undefined; readonly limit?: number | undefined };
 
 /** The usage of tenants, day by day. */
@@ -49,13 +55,13 @@ export interface UsageReport {
   readonly from: string;
   readonly to: string;
   readonly rows: readonly UsageRow[];
-  /** The rows lack what these nodes have counted. */
+  /** Nodes that did not respond. The rows do not include their counts. */
   readonly missing: readonly MissingNode[];
-  /** Nodes that are declared lost. What they had counted is gone for good. */
+  /** Nodes that are declared lost. Their counts are permanently gone. */
   readonly lost: readonly string[];
 }
 
-/** The limits of a tenant. */
+/** The quotas of a tenant, and its use of them. */
 export interface QuotaReport {
   readonly rows: readonly QuotaUse[];
   readonly missing: readonly MissingNode[];
@@ -66,7 +72,7 @@ export interface AuditReport extends Rows<AuditEntry> {
   readonly missing: readonly MissingNode[];
 }
 
-/** The methods about the life of a tenant. */
+/** The RPC methods that manage tenants and report on them. */
 export const tenantWires = {
   list: { ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)), findAble },
   info: { ...defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)), findAble },
@@ -90,11 +96,12 @@ export const tenantWires = {
   ),
 };
 
-/** The nodes that would let a suspended tenant in, and would keep the data of a removed one. */
+/** Returns the nodes of older releases, which would admit a suspended tenant and retain the data of a removed one. */
 export function findOlderNodes(instances: readonly ServiceInstance[]): readonly string[] {
   return findLacking(instances, byMethod(tenantWires.search.name));
 }
 
+/** Returns the nodes that support the tenant methods, or `undefined` if all do. Throws `incompatible` if none does. */
 async function findAble(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

@@ -4,39 +4,42 @@ import { timeToText } from '../../../base/date-text.js';
 /** What a tenant has used on one day. */
 export interface UsageRow extends Readonly<Traffic> {
   readonly tenant: string;
-  /** In UTC, such as `2026-01-31`. */
+  /** The day in UTC, such as `2026-01-31`. */
   readonly day: string;
-  /** The highest measurement of the day, for the whole cluster. */
+  /** The day's peak number of devices in the whole cluster. */
   readonly devices: number;
-  /** Like `devices`. */
+  /** The day's peak storage in the whole cluster. */
   readonly storageBytes: number;
 }
 
-/** The figures of a row that add up. */
+/** The fields that are summed when rows are merged. */
 const sums = ['messagesIn', 'bytesIn', 'messagesOut', 'bytesOut', 'connections', 'connectedSeconds'] as const;
-/** Each measurement covers all nodes, so the highest one counts. */
+/** The fields that are merged by taking the maximum, because each measurement already covers all nodes. */
 const peaks = ['devices', 'storageBytes'] as const;
 
-/** The figures of a row, in the order of the columns. */
+/** The numeric fields of a row, in column order. */
 export const figureNames: readonly ((typeof sums)[number] | (typeof peaks)[number])[] = [...sums, ...peaks];
 
-/** Some figures of a row. */
+/** A subset of the numeric fields of a row. */
 export type Figures = Partial<Pick<UsageRow, (typeof figureNames)[number]>>;
 
-/** A node keeps this many days of each tenant besides the present one, which is more than a quarter of a year. They are all in its memory. */
+/**
+ * Number of past days that a node retains for each tenant, in addition to today. It covers more than a quarter of a
+ * year. All rows are held in memory.
+ */
 export const usageDaysMax = 100;
 
-/** The day in UTC of a time, or one that is some days earlier. */
+/** Returns the UTC day of a time, optionally moved back by `daysBefore`. */
 export function toDay(timeMs: number, daysBefore = 0): string {
   return timeToText(timeMs - daysBefore * 86_400_000).slice(0, 10);
 }
 
-/** A row without any use. */
+/** Creates a row with zero usage. */
 export function createRow(tenant: string, day: string): UsageRow {
   return { tenant, day, ...createTraffic(), devices: 0, storageBytes: 0 };
 }
 
-/** A row together with the figures of another node or time. */
+/** Returns `row` merged with the figures of another node or period. */
 export function addFigures(row: UsageRow, more: Figures): UsageRow {
   const next = { ...row };
   for (const name of sums) next[name] += more[name] ?? 0;
@@ -44,7 +47,7 @@ export function addFigures(row: UsageRow, more: Figures): UsageRow {
   return next;
 }
 
-/** One row for each tenant and day, sorted by these, with whole seconds. */
+/** Merges rows into one for each tenant and day, sorted by tenant and day. Rounds `connectedSeconds`. */
 export function mergeRows(rows: readonly UsageRow[]): readonly UsageRow[] {
   const merged = new Map<string, UsageRow>();
   for (const row of rows) {
@@ -57,7 +60,7 @@ export function mergeRows(rows: readonly UsageRow[]): readonly UsageRow[] {
     .map(([, row]) => Object.assign({}, row, { connectedSeconds: Math.round(row.connectedSeconds) }));
 }
 
-/** The names of the columns, and then the cells of each row. No cell needs quotes in CSV. */
+/** Converts rows to a table with a header row. No cell needs quoting in CSV. */
 export function usageToCells(rows: readonly UsageRow[]): readonly (readonly string[])[] {
   const columns = ['tenant', 'day', ...figureNames] as const;
   return [columns, ...rows.map((row) => columns.map((name) => String(row[name])))];

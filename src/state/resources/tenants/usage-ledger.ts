@@ -9,15 +9,18 @@ import { addFigures, createRow, figureNames, type Figures, toDay, usageDaysMax, 
 
 const table = 'tenant-usage-1';
 
-/** What this node has counted for each tenant and day, in memory and in the state store. No other node has a copy. */
+/**
+ * The usage that this node has counted for each tenant and day, held in memory and in the state store. It is not
+ * replicated.
+ */
 export class UsageLedger {
   readonly #host: FeatureHost;
   readonly #faults: FaultLog;
-  /** By tenant and day. */
+  /** Rows by tenant, and then by day. */
   readonly #rows = new Map<string, Map<string, UsageRow>>();
-  /** By key. `undefined` deletes it. */
+  /** Changes that are not stored yet, by storage key. `undefined` marks a deletion. */
   readonly #unwritten = new Map<string, UsageRow | undefined>();
-  /** The day on which the meters were last read. What they have counted since belongs to it. */
+  /** The day of the last `save`. All usage until the next `save` is attributed to it. */
   #day: string;
 
   constructor(host: FeatureHost) {
@@ -29,7 +32,7 @@ export class UsageLedger {
     this.#dropOldDays();
   }
 
-  /** The rows of one tenant or of all, up to this moment. */
+  /** Returns the up-to-date rows of one tenant, or of all. */
   read(tenant?: string): readonly UsageRow[] {
     const tenants = tenant === undefined ? [...new Set([...this.#rows.keys(), ...this.#meters.keys()])] : [tenant];
     return tenants.flatMap((name) => {
@@ -38,7 +41,7 @@ export class UsageLedger {
     });
   }
 
-  /** Adds figures to the present day. A day without any use has no row. */
+  /** Adds figures to the current day. A day without usage gets no row. */
   add(tenant: string, figures: Figures): void {
     if (!figureNames.some((name) => (figures[name] ?? 0) > 0)) return;
     const row = addFigures(this.#rows.get(tenant)?.get(this.#day) ?? createRow(tenant, this.#day), figures);
@@ -46,7 +49,7 @@ export class UsageLedger {
     this.#unwritten.set(toKey(row), row);
   }
 
-  /** Resolves when the row is gone from the disk too. */
+  /** Deletes a row. Resolves when the deletion is on disk. */
   async remove(row: UsageRow): Promise<void> {
     const { storage } = this.#host;
     storage?.state.table(table).delete(toKey(row));
@@ -54,7 +57,7 @@ export class UsageLedger {
     await storage?.state.stored();
   }
 
-  /** Reads all meters, and stores what has changed. It never throws: after a failure, the rows wait for the next call. */
+  /** Reads all meters, and stores the changed rows. Never throws: the next call retries a failed write. */
   save(): void {
     const { storage, parts } = this.#host;
     for (const tenant of this.#meters.keys()) this.#readMeter(tenant);
@@ -94,7 +97,10 @@ export class UsageLedger {
     this.#unwritten.set(toKey(row), undefined);
   }
 
-  /** It goes by the number of rows, and not by their age, so a clock that jumps far ahead deletes next to nothing. */
+  /**
+   * Limits each tenant to `usageDaysMax` rows. Counting rows instead of comparing their age means that a clock that
+   * jumps far ahead deletes almost nothing.
+   */
   #dropOldDays(): void {
     for (const days of this.#rows.values()) {
       if (days.size <= usageDaysMax) continue;
@@ -116,7 +122,7 @@ export class UsageLedger {
   }
 }
 
-/** The one ledger of a node. */
+/** Returns the node's single ledger. */
 export const ledgerOf = perNode('usage of tenants', (host) => new UsageLedger(host));
 
 function toKey({ tenant, day }: UsageRow): string {

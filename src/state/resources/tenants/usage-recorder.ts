@@ -11,13 +11,18 @@ import type { TenantDeps } from './tenant-remover.js';
 import { tenantWires } from './tenant-wires.js';
 import { ledgerOf } from './usage-ledger.js';
 
-/** A kill loses at most the traffic of this time. */
+/** Interval between saves. A crash loses at most this much of the counted traffic. */
 const saveMs = 60_000;
-/** A measurement reads all keys of each node. */
+/**
+ * Interval between measurements of devices and storage. It is long, because a measurement reads all keys on every node.
+ */
 const measureMs = 3_600_000;
 const searchMs = 60_000;
 
-/** Saves the usage of tenants each minute, and measures their devices and storage each hour. Until there is a tenant, it has no timer. */
+/**
+ * Saves the usage of tenants every minute, and measures their devices and storage every hour. The timer starts only
+ * once a tenant exists.
+ */
 export class UsageRecorder {
   readonly #deps: TenantDeps;
   readonly #faults: FaultLog;
@@ -33,14 +38,16 @@ export class UsageRecorder {
     });
   }
 
-  /** Call it when all clients are gone, and before the storage closes. */
+  /** Saves the usage one last time. Call it after all clients have disconnected, and before the storage closes. */
   close(): void {
     if (this.#cancelTimer === undefined) return;
     this.#cancelTimer();
     ledgerOf(this.#deps.host).save();
   }
 
-  /** It runs at the full minutes of the wall clock, so a day ends at midnight. */
+  /**
+   * Saves now, and schedules the next save for the next full minute of the wall clock, so that a day ends at midnight.
+   */
   #save(): void {
     const { host } = this.#deps;
     const { clock } = host.parts;
@@ -60,7 +67,10 @@ export class UsageRecorder {
     });
   }
 
-  /** One node measures for all, if possible one with a data folder. If two do, no figure changes. */
+  /**
+   * Measures the whole cluster if this node is the designated one, preferably a node with a data directory. A second
+   * measuring node is harmless, because only the peak counts.
+   */
   async #measure(): Promise<void> {
     const { host } = this.#deps;
     const before = this.#listTenants();
@@ -70,7 +80,7 @@ export class UsageRecorder {
     if ((nodes.find((node) => listed.includes(node)) ?? nodes[0]) !== host.name) return;
     const { counts, sizes } = await searchCluster(host, { tenants: [...before.keys()] }, searchMs);
     for (const [tenant, revision] of this.#listTenants()) {
-      // With another revision it may be the next tenant of that name.
+      // If the revision has changed, this may be a new tenant with the same name.
       if (before.get(tenant) !== revision) continue;
       const devices = counts.get(tenant)?.[devicesSort] ?? 0;
       ledgerOf(host).add(tenant, { devices, storageBytes: sizes.get(tenant) ?? 0 });
