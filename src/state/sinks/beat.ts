@@ -1,29 +1,35 @@
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
 /**
- * The longest wait of a report for others, while the node has CPU time to spare. At 1,000 simulated reports a second, it cut the fsyncs for each from 2
- * to 0.5 (commit 028d04de3).
+ * The base batching interval: the longest that a report waits for others while the node has spare CPU time. At 1,000
+ * simulated reports per second, it cuts the fsyncs per report from 2 to 0.5.
  */
 export const beatMs = 20;
-/** The longest beat of a busy node (decision 128). A beat grows by doubling, so that nodes with different beats still send at the same moments. */
+/**
+ * The longest interval of a busy node (decision 128). The interval grows by doubling, so that nodes with different
+ * intervals still flush at the same moments.
+ */
 export const beatMsMax: number = 16 * beatMs;
-/** A batch of this size leaves at the end of its turn, without waiting for the beat (decision 72). */
+/** A batch of this size is flushed at the end of the event loop turn, without waiting for the beat (decision 72). */
 const eventsMax = 128;
 /**
- * An event is _open_ until it has its outcome. After one or two of these periods it starts no beat any more, or one stuck sink would delay every lone
- * report (decision 72).
+ * Period by which _open_ events, those without an outcome yet, are grouped. After one to two periods, an open event no
+ * longer starts a beat. Otherwise one stuck sink would delay every lone report (decision 72).
  */
 const periodMs = 100;
-/** The weight of the latest batch in the moving average of busy time. It dates from commit 55f34a79e, which records no measurement for it. */
+/** Weight of the latest batch in the moving average of busy time. */
 const busySampleWeight = 1 / 4;
-/** A batch that has waited for a failover is an outlier, which would slow down many later ones. So a sample is capped (same commit). */
+/**
+ * Cap on one sample of busy time. A batch that waited for a failover is an outlier, and would otherwise slow down many
+ * later batches.
+ */
 const busySampleMsMax = 2 * beatMsMax;
 
-/** The open events that began in one period, or were held for one batch. */
+/** Counts the events without an outcome that began in one period, or were held for one batch. */
 class OpenEvents {
   readonly sinceMs: number;
   count = 0;
-  /** Called when the next of them ends. */
+  /** Called once, when the next of these events gets its outcome. */
   onFirstEnd: (() => void) | undefined;
 
   constructor(sinceMs: number) {
@@ -38,24 +44,35 @@ class OpenEvents {
 }
 
 /**
- * Lets the reports of many devices travel together. A report costs little; the writes, syncs and turns of the event loop around it cost much, and
- * a batch needs them once. The beat begins when a report comes while a recent one of an earlier turn is open. So a sender that waits for its
- * answers, also for those of a whole batch, waits for the beat only while others send too.
+ * Batches the reports of many devices under load, by holding them until the next tick of a short interval (the _beat_).
+ * A report itself is cheap. The writes, fsyncs and event loop turns around it are expensive, and a batch needs them
+ * only once.
  *
- * The beat grows to the time for which this process is busy while a batch is stored. A node that is short of CPU time then makes fewer batches,
- * which gives that time back. Idle time does not count, because a batch can wait for the outputs of a rule, and so for the next beat.
+ * The beat turns on when a report arrives while a recent one from an earlier turn has no outcome yet. A sender that
+ * waits for its acknowledgements, even for those of a whole batch, is therefore delayed only while others send too.
+ *
+ * The interval grows to the time for which this process is busy while a batch is stored. A node that is short of CPU
+ * time then makes fewer batches, which saves CPU time. Idle time does not count, because a batch can wait for the
+ * outputs of a rule, and thus for the next beat.
  */
 export class Beat {
   readonly #clock: Clock;
   readonly #runs = new Set<() => void>();
   #isOn = false;
-  /** A moving average of the busy time from a beat to the first outcome of its batch. The first, because other events may have a sink that is stuck. */
+  /**
+   * Moving average of the busy time from a flush to the first outcome of its batch. Later outcomes are ignored, because
+   * their events may have a stuck sink.
+   */
   #busyMs = 0;
+  /** The open events of the current period. */
   #open = new OpenEvents(-Infinity);
+  /** The open events of the previous period. */
   #earlier = this.#open;
+  /** Number of events that began in the current event loop turn. */
   #countInTurn = 0;
-  /** Events, and turns with events, since the last beat. */
+  /** Number of events held since the last flush. */
   #heldCount = 0;
+  /** Number of event loop turns with events since the last beat. */
   #turnCount = 0;
 
   constructor(clock: Clock) {
@@ -66,7 +83,10 @@ export class Beat {
     return this.#isOn;
   }
 
-  /** An event begins. If the beat is on after that, its work should be given to `later`. Returns what MUST be called at its end. */
+  /**
+   * Registers a new event. If `isOn` is true afterwards, pass the event's work to `later`. Returns a function that MUST
+   * be called when the event has its outcome.
+   */
   begin(): () => void {
     if (this.#countInTurn === 0) this.#beginTurn();
     this.#open.count += 1;
@@ -99,7 +119,10 @@ export class Beat {
     if (this.#heldCount >= eventsMax) this.#runAll();
   };
 
-  /** Plans the next beat at a multiple of its interval on the wall clock, so that the batches of all nodes reach a leader together and share its sync. */
+  /**
+   * Schedules the next beat at a multiple of the interval on the wall clock, so that the batches of all nodes reach a
+   * leader together and share its fsync.
+   */
   #plan(): void {
     const clock = this.#clock;
     let intervalMs = beatMs;

@@ -6,8 +6,9 @@ import { registry } from '../registry/feature.js';
 import { noteMissingCopies } from './api/missing-option.js';
 
 /**
- * Brings acknowledged events to the streams, bridges and rules that select them. It runs with the option `copies`, and
- * on a node with a data folder as soon as another member has that option.
+ * Delivers events that need an acknowledgement to the streams, bridges and rules that select them. It runs on a node
+ * with replication (the option `copies`), and on a node with a data directory as soon as another member has
+ * replication.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   // Earlier releases call sinks takers. Names that are stored or sent keep that word.
@@ -23,7 +24,10 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   },
 });
 
-/** The reports that other nodes acknowledge must wait for the rules and bridges of this one, also while it restarts to turn replication on. */
+/**
+ * Starts the feature as soon as a peer has replication. The reports that such a peer acknowledges must wait for this
+ * node's rules and bridges, even while this node restarts to turn replication on.
+ */
 function startWithOthers(host: FeatureHost): void {
   const { links } = host.clusterParts;
   const look = (): void => {

@@ -5,16 +5,19 @@ import { Pending } from '../../base/pending.js';
 import type { KeepOutcome } from './api.js';
 
 /**
- * Joins the answers of the bus and of all sinks into the outcome of one event. If one sink refuses it for good and another fails transiently, `retry`
- * wins: `refused` is acknowledged, so the second sink would never get it.
+ * Combines the results of the bus and of all sinks into the outcome of one event. If one sink rejects the event
+ * permanently and another fails transiently, `retry` wins: a `refused` event is acknowledged, so the second sink would
+ * never get it.
  */
 export class Keeping {
+  /** Number of sinks and other receivers that the event was sent to. */
   reached = 0;
   /** Called when the outcome is known. */
   onEnd: (() => void) | undefined;
   readonly #pending = new Pending<KeepOutcome>();
-  /** The answers that are still due. The first is that of the bus. */
+  /** Number of outstanding results. It starts at 1, for the result of the bus. */
   #open = 1;
+  /** Number of ordinary subscribers that dropped the event or did not confirm it. */
   #missing = 0;
   #failure: Exclude<KeepOutcome, { kind: 'kept' }> | undefined;
 
@@ -22,13 +25,13 @@ export class Keeping {
     return this.#pending.promise;
   }
 
-  /** One more sink must answer by `done`. */
+  /** Adds a sink, which must report its result by calling `done`. */
   expect(): void {
     this.hold();
     this.reached += 1;
   }
 
-  /** The outcome waits for one more call of `done`. */
+  /** Delays the outcome until one more call of `done`. */
   hold(): void {
     this.#open += 1;
   }
@@ -41,7 +44,7 @@ export class Keeping {
     this.#pending.resolve(this.#failure ?? { kind: 'kept', reached: this.reached, missing: this.#missing });
   };
 
-  /** The answer of the bus. It or `thrown` MUST come once, after the last `expect`. */
+  /** Records the result of the bus. Either this or `thrown` MUST be called once, after the last `expect`. */
   published(sent: Receipt | ConfirmReport, isHandled: boolean): void {
     const missing = 'missing' in sent ? sent.missing : [];
     this.reached += sent.local + sent.nodes + sent.groups;
@@ -55,7 +58,7 @@ export class Keeping {
     this.done();
   }
 
-  /** The bus or one of its hooks has thrown. */
+  /** Records an error thrown by the bus or by one of its hooks. */
   thrown(thrown: unknown): void {
     const error = ClusterError.from(thrown, 'handler-failed');
     this.#fail(

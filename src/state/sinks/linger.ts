@@ -3,53 +3,83 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 
-// The _limit_ is the node option `lingerMax`. All values below date from commit 93e85d81c. Decision 147 measures them together, and compares no other values.
+// In this file, the _limit_ is the node option `lingerMax`. Decision 147 measures the constants below together.
 
-/** A sender is in no hurry after a silence of this many limits. So lingering never adds more than a quarter to its period. */
+/**
+ * A sender may linger after it has been silent for this many times the limit. Lingering therefore never adds more than
+ * a quarter to its reporting period.
+ */
 export const quietLimits = 4;
-/** Many devices wake up and send a few messages in a row. A sender with more of them is uploading a backlog. */
+/**
+ * Maximum number of lingering events of one sender. Many devices wake up and send a few messages in a row, but a sender
+ * with more is uploading a backlog.
+ */
 const burstMax = 16;
-/** The fixed cost of a batch no longer matters at this size, and a larger one would only make its turn longer. */
+/**
+ * Maximum size of a batch. At this size its fixed cost no longer matters, and a larger one would only block the event
+ * loop for longer.
+ */
 const eventsMax = 256;
-/** The interval is the shortest one at which the batches take at most this share of the event loop. */
+/** Target share of event loop time for batches. The interval is the shortest one that stays within it. */
 const busyShare = 0.01;
 /** The weights of the latest sample in the moving averages `#costMs` and `#gapMs`. */
 const costSampleWeight = 1 / 4;
 const gapSampleWeight = 1 / 8;
-/** A batch that has waited for a failover is an outlier, which would decide about many later ones. So a sample of the cost is capped at this share of the limit. */
+/**
+ * Cap on one sample of the cost, as a share of the limit. A batch that waited for a failover is an outlier, and would
+ * otherwise dominate the average.
+ */
 const costSampleShareMax = 2 * busyShare;
-/** At the start and after a silence, senders are assumed to come this many limits apart. So nothing lingers until several have come in quick succession. */
+/**
+ * The assumed gap between senders at the start and after a silence, as a multiple of the limit. Nothing lingers until
+ * several senders have arrived in quick succession.
+ */
 const sparseGapLimits = 2;
 
 /**
- * Holds the reports of senders that are in no hurry, like `linger.ms` of Kafka. A batch costs the same calls and syncs whether it has one report or
- * a hundred, so a large fleet of slow devices is cheap only if batches are rare.
+ * Delays the reports of senders that are not latency-sensitive, to build larger batches, like `linger.ms` of Kafka. A
+ * batch costs the same calls and fsyncs whether it has one report or a hundred, so a large fleet of slow devices is
+ * cheap only if batches are rare.
  *
- * Nothing tells whether a sender is waiting for its acknowledgement, so its recent past decides. One that has just connected, sent a message or got
- * a command may be, and its reports go through `Beat`. They take the lingering reports for the same sinks along, which keeps the order of each sink,
- * but they do not shorten the interval, here or on other nodes. See docs/decisions/0147-reports-linger-when-nobody-waits.md.
+ * A node cannot know whether a sender is waiting for its acknowledgement, so it guesses from recent activity. A sender
+ * that has just connected, sent a message or received a command may be waiting, and its reports go through `Beat`
+ * instead. Such a report also flushes the lingering reports for the same sinks, which preserves the order for each
+ * sink. It does not shorten the interval, on this node or on others. See
+ * docs/decisions/0147-reports-linger-when-nobody-waits.md.
  */
 export class Linger implements SenderPace {
   readonly #clock: Clock;
   readonly #limitMs: number;
-  /** When each sender was last active. Two generations let silent senders be forgotten without a walk. */
+  /**
+   * When each sender was last active. This map and `#earlier` are two generations, so that silent senders expire
+   * without a scan.
+   */
   #active = new Map<string, number>();
   #earlier = new Map<string, number>();
+  /** When the current generation of `#active` began. */
   #generationMs = -Infinity;
   /** The number of events that each sender has in the open batch. */
   readonly #held = new Map<string, number>();
   #heldCount = 0;
+  /** Callbacks that send the open batch to the sinks. */
   readonly #runs = new Set<() => void>();
+  /** Callbacks that send lingering events to live subscribers. */
   readonly #liveRuns = new Set<() => void>();
   #cancelFlush: CancelTimer | undefined;
   #cancelLive: CancelTimer | undefined;
+  /** When a previously quiet sender last sent an event. */
   #arrivalMs = -Infinity;
+  /** When a sender last forced an early flush. */
   #interruptedMs = -Infinity;
+  /** Lingering is off until this time, after repeated early flushes. */
   #pausedUntilMs = -Infinity;
-  /** A moving average of the time between two senders that are in no hurry. */
+  /** Moving average of the time between two arrivals of quiet senders. */
   #gapMs: number;
-  /** A moving average of the busy time from a flush to its first outcome. Until that is measured, batches count as expensive. */
+  /**
+   * Moving average of the busy time from a flush to its first outcome. The initial value treats batches as expensive.
+   */
   #costMs: number;
+  /** The clock's busy time at the last flush. `undefined` if no sample of the cost is in progress. */
   #busyAtFlushMs: number | undefined;
 
   constructor(clock: Clock, limitMs: number) {
@@ -59,7 +89,7 @@ export class Linger implements SenderPace {
     this.#costMs = limitMs * busyShare;
   }
 
-  /** Enough reports come for a batch to have more than one. Otherwise waiting would save nothing. */
+  /** True if reports arrive often enough for a batch to have more than one. Otherwise waiting would save nothing. */
   get isOn(): boolean {
     const intervalMs = this.#intervalMs;
     const nowMs = this.#clock.now();
@@ -67,7 +97,10 @@ export class Linger implements SenderPace {
     return intervalMs > beatMs && this.#gapMs < intervalMs;
   }
 
-  /** What the bus gets as `later` for a lingering event. Live subscribers wait for one beat at most, and only if that saves writes. */
+  /**
+   * The scheduler that the bus gets as `later` for a lingering event. Live subscribers wait for at most one beat, and
+   * only if that saves writes.
+   */
   get live(): Linger['later'] | undefined {
     return this.#gapMs < beatMs ? this.#soon : undefined;
   }
@@ -121,7 +154,10 @@ export class Linger implements SenderPace {
     runAll(this.#runs);
   };
 
-  /** Sends what waits for live subscribers. They must get an event before its sinks do, or the output of a rule could overtake its cause. */
+  /**
+   * Sends the events that are held for live subscribers. These must get an event before its sinks do, or the output of
+   * a rule could overtake its cause.
+   */
   readonly flushLive = (): void => {
     if (this.#cancelLive === undefined) return;
     this.#cancelLive();
@@ -134,7 +170,10 @@ export class Linger implements SenderPace {
     this.#cancelLive ??= atGrid(this.#clock, beatMs, this.flushLive);
   };
 
-  /** The limit divided by a power of two, so that nodes with different costs still wake up together. */
+  /**
+   * The flush interval: the limit divided by a power of two, so that nodes with different costs still flush at the same
+   * moments.
+   */
   get #intervalMs(): number {
     let intervalMs = this.#limitMs;
     while (intervalMs > 2 * beatMs && (intervalMs / 2) * busyShare >= this.#costMs) intervalMs /= 2;
@@ -142,8 +181,9 @@ export class Linger implements SenderPace {
   }
 
   /**
-   * Sends the batch early, because one of its senders turns out to be in a hurry. If all devices do that, as by sending an event after each report, the
-   * batches get smaller than those of `Beat`. So two interruptions within one beat turn lingering off for a while.
+   * Flushes the batch early, because one of its senders turns out to be latency-sensitive. If all devices do that, for
+   * example by sending an event after each report, the batches get smaller than those of `Beat`. So two interruptions
+   * within one beat turn lingering off for a while.
    */
   #interrupt(): void {
     const nowMs = this.#clock.now();
@@ -156,7 +196,7 @@ export class Linger implements SenderPace {
     this.#cancelFlush ??= atGrid(this.#clock, this.#intervalMs, this.flush);
   }
 
-  /** Returns whether the sender had been quiet. */
+  /** Records the activity of a sender. Returns whether it had been quiet before. */
   #noteActive(sender: string): boolean {
     const nowMs = this.#clock.now();
     const quietMs = quietLimits * this.#limitMs;
@@ -168,7 +208,7 @@ export class Linger implements SenderPace {
     return nowMs - lastMs >= quietMs;
   }
 
-  /** Returns whether waiting for others is worth it. */
+  /** Records the arrival of a quiet sender. Returns whether lingering is worthwhile. */
   #noteArrival(): boolean {
     const nowMs = this.#clock.now();
     const gapMs = nowMs - this.#arrivalMs;

@@ -9,11 +9,13 @@ import type { TopicSinks } from './sink-index.js';
 import type { SinkList } from './sink-list.js';
 import type { OnDelivered } from './sink-queue.js';
 
-/** What the lease needs. */
 export interface ListLeaseDeps {
   readonly host: FeatureHost;
   readonly list: SinkList;
-  /** A node without replication acknowledges nothing through its sinks, so it has no outage to show. */
+  /**
+   * Whether this node has replication. Without it, the node acknowledges nothing through sinks, and never reports an
+   * outage.
+   */
   readonly isReplicated: boolean;
   readonly onRenewed: () => void;
 }
@@ -21,39 +23,50 @@ export interface ListLeaseDeps {
 /** A report that was published while the lease had expired. */
 interface UncheckedReport {
   readonly topic: string;
-  /** The sinks that it was given to. */
+  /** The sinks to which the report was sent. */
   readonly known: TopicSinks;
-  /** On the monotonic clock. */
+  /** The report's deadline, on the monotonic clock. */
   readonly untilMs: number;
   readonly done: OnDelivered;
 }
 
-/** As the last tick has seen it. Whether the lease is valid at this moment is `SinkList.isFresh`. */
+/** The state of the lease at the last tick. `SinkList.isFresh` says whether the lease is valid right now. */
 type LeaseState =
   | { readonly kind: 'valid' }
-  // `sinceMs` is the first tick that noticed, and not the end of the lease, so that a pause of this process does not count as an outage.
+  // `sinceMs` is the first tick that noticed the expiry, and not the expiry itself, so that a pause of this process
+  // does not count as an outage.
   | { readonly kind: 'expired'; readonly sinceMs: number }
   | { readonly kind: 'outage'; readonly clearConcern: () => void };
 
-/** The time between two renewals of a valid lease. It is a fifth of `leaseMs` (decision 47), so a few may fail. An expired lease is tried in each tick. */
+/**
+ * Interval between renewals of a valid lease. It is a fifth of `leaseMs` (decision 47), so a few renewals may fail. An
+ * expired lease is retried on every tick.
+ */
 const renewPeriodMs = 1000;
-/** A renewal usually reads only the root key. This often it reads the whole list, in case the watch has missed a change. */
+/**
+ * Interval between reads of the whole list, in case the watch has missed a change. Other renewals read only the root
+ * key.
+ */
 const fullReadPeriodMs = 5000;
 const valid: LeaseState = { kind: 'valid' };
 
 /**
- * Renews the lease on the list of sinks, and decides what becomes of reports without one. A node that is cut off from the registry would not hear of a
- * new sink, and would acknowledge reports which that sink never gets. So it trusts its list only for `leaseMs` after it has asked the registry.
+ * Renews the lease on the list of sinks, and decides the outcome of reports while it is expired. A node that is cut off
+ * from the registry would not learn of a new sink, and would acknowledge reports that the sink never gets. So it trusts
+ * its list only for `leaseMs` after it has queried the registry.
  *
  * - `valid`: a report is acknowledged as soon as its sinks have it.
- * - `expired`: a report still goes to the known sinks, so that a stall of some seconds disconnects no device. Its acknowledgement also waits for the
- *   renewal. It gets `retry` if the renewed list has a sink that it has missed, or if its deadline passes first.
- * - `outage`, after `outageMs` in `expired`: waiting and new reports get `retry` at once. The node is not ready, and shows a warning.
+ * - `expired`: a report still goes to the known sinks, so that a stall of some seconds disconnects no device. Its
+ *   acknowledgement also waits for the renewal. It gets `retry` if it has missed a sink of the renewed list, or if its
+ *   deadline passes first.
+ * - `outage`, after `outageMs` in `expired`: waiting and new reports get `retry` immediately. The node is not ready,
+ *   and shows a warning.
  *
- * A renewal leads back to `valid` from both. Before the list is first loaded, reports and readiness are as in an outage.
+ * A renewal returns to `valid` from both states. Until the list is first loaded, reports and readiness behave as in an
+ * outage.
  */
 export class ListLease {
-  /** Told when an outage begins. */
+  /** Notified when an outage begins. */
   readonly outages = new Listeners<void>();
   readonly #deps: ListLeaseDeps;
   readonly #unchecked: UncheckedReport[] = [];
@@ -77,19 +90,23 @@ export class ListLease {
     this.#unchecked.push(report);
   }
 
-  /** Updates the state, and answers the reports that need not wait any longer. */
+  /** Updates the state, and settles the reports that no longer need to wait. */
   tick(): void {
     const { host, isReplicated } = this.#deps;
     if (isReplicated) this.#updateState();
     this.#settle(this.#state.kind === 'outage' ? Infinity : host.environment.clock.now());
   }
 
-  /** It does not wait for the previous request, which may hang at a paused leader of the registry while a new leader would answer. */
+  /**
+   * Starts a renewal if one is due. It does not wait for the previous request, which may hang at a paused registry
+   * leader while a new leader would respond.
+   */
   renewIfDue(isFullRead: boolean): void {
     const { host, list, onRenewed } = this.#deps;
     const { clock, logger } = host.environment;
     if (list.isFresh && clock.now() < this.#renewAtMs) return;
-    // On the grid, the reads of all nodes reach the registry together, and one round of its voters confirms them all.
+    // Align the reads of all nodes in time, so that they reach the registry together and one round of its voters
+    // confirms them all.
     this.#renewAtMs = nextOnGrid(clock, renewPeriodMs);
     if (isFullRead) this.#fullReadAtMs = nextOnGrid(clock, fullReadPeriodMs);
     (isFullRead ? list.read() : list.check()).then(onRenewed, (error: unknown) =>
@@ -123,7 +140,10 @@ export class ListLease {
     this.outages.tell();
   }
 
-  /** Answers all waiting reports if the lease is renewed, and otherwise those whose deadline is at or before `nowMs`. */
+  /**
+   * Settles all waiting reports if the lease is valid again, and otherwise fails those whose deadline is at or before
+   * `nowMs`.
+   */
   #settle(nowMs: number): void {
     for (const report of this.#unchecked.splice(0)) {
       if (this.#deps.list.isFresh) report.done(this.#findMissed(report));
@@ -141,7 +161,7 @@ export class ListLease {
   }
 }
 
-/** Why a node whose lease has ended acknowledges nothing. */
+/** Creates the error for a report that cannot be acknowledged because the lease has expired. */
 export function createUnknownSinksError(): ClusterError {
   const text = 'this node does not know which streams, bridges and rules take the event: the registry does not answer';
   return new ClusterError('unavailable', text);

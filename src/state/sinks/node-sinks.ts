@@ -3,37 +3,41 @@
  *
  * ## The situation
  *
- * A device forgets a _report_ once it is acknowledged. By then each _sink_ must have it: each stream, rule and bridge whose patterns select its topic.
- * The bus cannot promise that. It knows only who subscribes now, and during the failover of a sink nobody does. So the registry lists the sinks, also those
- * whose nodes are down, and the node that gets a report delivers it to each of them itself (decision 47). It retries with the same event id, by which
- * the sinks drop duplicates. The _outputs_ of rules travel the same way. In stored and wire names, a sink is a `taker`.
+ * A device forgets a _report_ once it is acknowledged. By then each _sink_ must have it: each stream, rule and bridge
+ * whose patterns select its topic. The bus cannot guarantee that. It knows only the current subscribers, and a sink has
+ * none during its failover. So the registry lists the sinks, including those whose nodes are down, and the node that
+ * receives a report delivers it to each of them itself (decision 47). It retries with the same event id, by which the
+ * sinks drop duplicates. The _outputs_ of rules travel the same way. In stored and wire names, a sink is a `taker`.
  *
- * The queues are in memory only. If this node dies, or a sink has not accepted a report by its deadline, the device gets no acknowledgement and sends the
- * report again. Nothing is rolled back at the other sinks, and the repeated report gets a new id (except at QoS 2 in a stored session), so delivery is
- * at least once.
+ * The queues are in memory only. If this node dies, or a sink has not accepted a report by its deadline, the device
+ * gets no acknowledgement and resends the report. Nothing is rolled back at the other sinks, and the resent report gets
+ * a new id (except at QoS 2 in a stored session), so delivery is at least once.
  *
  * ## The parts
  *
  *     keep ─► SinkPublisher ─┬─► the bus, for all other subscribers
  *                            └─► a SinkQueue for each sink ─► SinkSender ─┬─► a stream
- *                                                                         ├─► the backlog of a stuck rule or bridge (Backlogs)
- *                                                                         └─► SinkReceiver, here or on another node ─► a rule or bridge
+ *                                                                         ├─► Backlogs, if the sink is stuck
+ *                                                                         └─► SinkReceiver ─► a rule or bridge
  *
- * `Keeping` joins the answers into `kept`, `retry` or `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it.
- * `SinkList` is this node's copy of the list, and `ListLease` keeps it trustworthy. `OwnSinks` writes
- * the entries of the sinks that run here. `SinkMemory` saves the list on disk, in case the registry is lost.
+ * The `SinkReceiver` can be on this node or on another one. `Keeping` combines the results into `kept`, `retry` or
+ * `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it. `SinkList`
+ * is this node's cache of the list, and `ListLease` bounds how stale it can be. `OwnSinks` writes the entries of the
+ * sinks that run here. `SinkMemory` saves the list on disk, in case the registry is lost.
  *
  * ## The states
  *
  * - The node is `created`, `running` or `stopped`; see `Phase`.
- * - It runs with replication (the option `copies`), or is _plain_. A plain node acknowledges nothing this way. If it has a data folder and another member has
- *   replication, it still lists its rules and bridges and receives events for them, so that a cluster can turn replication on node by node.
- * - Its lease on the list is `valid`, `expired` or in an `outage`. While it is expired, reports still go to the known sinks, but their acknowledgement
- *   waits for the renewal. In an outage they get `retry`; see `ListLease`.
- * - A rule or bridge gets its events directly, or through a _backlog_ while it is stuck: a stream that stores them for it. A tenant's rule and the bridge
- *   of a history get none; see `Backlogs`.
- * - An event belongs to the operator or to a tenant. One message can meet hundreds of a tenant's rules, so `TenantTurns` limits the work of each tenant in a
- *   turn of the event loop. Publishing, sending and receiving are each charged `keptDeliveryWeight` for a delivery. The operator's events never wait for that.
+ * - It runs with replication (the option `copies`), or is _plain_. A plain node acknowledges nothing this way. If it
+ *   has a data directory and another member has replication, it still registers its rules and bridges and receives
+ *   events for them, so that a cluster can turn replication on node by node.
+ * - Its lease on the list is `valid`, `expired` or in an `outage`. While it is expired, reports still go to the known
+ *   sinks, but their acknowledgement waits for the renewal. In an outage they get `retry`; see `ListLease`.
+ * - A rule or bridge gets its events directly or, while it is stuck, through a _backlog_: a stream that stores them for
+ *   it. A tenant's rule and the bridge of a history get no backlog; see `Backlogs`.
+ * - An event belongs to the operator or to a tenant. One message can match hundreds of a tenant's rules, so
+ *   `TenantTurns` limits the work of each tenant in a turn of the event loop. Publishing, sending and receiving are
+ *   each charged `keptDeliveryWeight` for a delivery. The operator's events are never throttled.
  *
  * docs/internals/report.md follows a report from the socket to its acknowledgement, and lists the invariants.
  */
@@ -84,18 +88,30 @@ import { SinkSender, type StreamAccess } from './sink-sender.js';
 import { backlogsTag, type SinksClient, sinksContract } from './sinks-contract.js';
 
 /**
- * - `created`: other features can already claim sinks. A plain node may stay in this phase for good.
- * - `running`: the node follows the list, and receives events from other nodes.
- * - `stopped`: waiting and new events get `retry`. The sinks of this node stay listed, so other nodes go on waiting for them.
+ * The lifecycle of `NodeSinks`.
+ *
+ * - `created`: other features can already claim sinks. A node without replication may stay in this phase forever.
+ * - `running`: the node watches the list, and receives events from other nodes.
+ * - `stopped`: waiting and new events get `retry`. The sinks of this node stay registered, so other nodes keep waiting
+ *   for them.
  */
 type Phase = { readonly kind: 'created' } | { readonly kind: 'running' | 'stopped'; readonly client: SinksClient };
 
-/** How often the lease and the backlogs advance. A report that waits for a renewal is answered at most this long after it. */
+/**
+ * Interval at which the lease and the backlogs advance. A report that waits for a renewal is settled at most this long
+ * after it.
+ */
 const tickMs = 250;
-/** The time that nodes have to stop a sink whose resource was deleted. After it, an entry of that name counts as a new sink, which a program has started. */
+/**
+ * How long nodes have to stop a sink whose resource was deleted. After that, an entry with the same name counts as a
+ * new sink that a program has started.
+ */
 const deletionMemoryMs = 600_000;
 
-/** What other features see of the sinks. It connects, starts and stops the parts. `Sinks` and `SinkDirectory` document its methods. */
+/**
+ * The facade that other features use. It wires up, starts and stops the parts. `Sinks` and `SinkDirectory` document its
+ * methods.
+ */
 export class NodeSinks implements Sinks, SinkDirectory {
   readonly pace: SenderPace;
   readonly #host: FeatureHost;
@@ -106,14 +122,15 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #publisher: SinkPublisher;
   readonly #sender: SinkSender;
   readonly #receiver: SinkReceiver;
-  /** The sinks whose resources were deleted a short time ago, with the nodes that listed them last. */
+  /** The sinks whose resources were recently deleted, by id, with the nodes that last had an entry for them. */
   readonly #deleted = new Map<string, { readonly atMs: number; nodes: readonly string[] }>();
   readonly #changes = new Listeners<string | undefined>();
   readonly #cleanups: Unlisten[] = [];
   #phase: Phase = { kind: 'created' };
   #streamAccess: StreamAccess | undefined;
-  /** A node without a data folder has none. */
+  /** The list of sinks on disk. `undefined` on a node without a data directory. */
   #memory: SinkMemory | undefined;
+  /** Clears the warning about awaited sinks. */
   #clearAwaited: (() => void) | undefined;
 
   constructor(host: FeatureHost) {
@@ -183,7 +200,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     }
     this.#cleanups.push(onGrid(environment.clock, tickMs, () => this.#tick()));
     const keys = this.#host.api(registry);
-    // A watch that begins before this node has heard of the voters would fail for good.
+    // A watch that starts before this node has discovered the voters would fail permanently.
     keys.whenPresent(() => {
       if (this.#phase.kind === 'stopped') return;
       this.#cleanups.push(
@@ -254,14 +271,16 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#publisher.withReports(run, lingers);
   }
 
-  /** Calls the listener when a node with replication becomes unready, because the registry does not answer. */
+  /** Calls the listener when a node with replication becomes unready, because the registry does not respond. */
   onOutage(listener: () => void): Unlisten {
     return this.#lease.outages.add(listener);
   }
 
   // Reading the list
 
-  /** See `OwnSinks.unlisted`. */
+  /**
+   * The ids of this node's sinks that are not in the registry, because neither this node nor a peer has replication.
+   */
   get unlisted(): readonly string[] {
     return this.#own.unlisted;
   }
@@ -301,7 +320,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   async remove(kind: SinkKind, name: string): Promise<void> {
     const id = sinkId({ kind, name });
     await this.#own.end(id, true);
-    // A deleted bridge keeps its backlog, like its queue. A deleted rule keeps it only during its grace period, in which the rule can be restored.
+    // A deleted bridge retains its backlog, like its queue. A deleted rule retains it only during the grace period in
+    // which the rule can be restored.
     if (kind !== 'rule') return;
     const isLost = dataOwnersOf(this.#host).listKeptRevisions(`rule/${name}`).length === 0;
     const backlogs = this.#streamAccess?.backlogs;
@@ -326,8 +346,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /**
-   * Resolves when no node can acknowledge with a list from before this call. A new sink, and a backlog that opens or closes, wait for that. All other nodes are
-   * asked to refresh their list. If one of them does not confirm, this waits until its lease must have expired.
+   * Resolves when no node can acknowledge with a list from before this call. A new sink, and a backlog that opens or
+   * closes, wait for that. It requests a refresh from all other nodes. If one of them does not confirm, it waits until
+   * that node's lease must have expired.
    */
   async #announce(): Promise<void> {
     const { name: self, clusterParts, environment } = this.#host;
@@ -341,12 +362,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
     if (answers.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
   }
 
-  // Following the registry
+  // Watching the registry
 
   #tick(): void {
     this.#lease.tick();
     const isFullRead = this.#lease.isFullReadDue;
-    // The search for stray backlogs is a repair too, and shares the period of the full read.
+    // The search for orphaned backlogs is a repair too, so it shares the interval of the full read.
     this.#streamAccess?.backlogs.tick(isFullRead);
     this.#lease.renewIfDue(isFullRead);
   }
@@ -370,8 +391,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /**
-   * After the loss of a registry, reports wait for its sinks until they are started again, and this warning names them. Without `awaitedRoot` there are
-   * none, which saves the scan.
+   * Updates the warning about awaited sinks. After the loss of a registry, reports wait for its sinks until these are
+   * started again. If `awaitedRoot` does not exist, there are none, which saves the scan.
    */
   #showAwaited(): void {
     const list = this.#list;
@@ -381,9 +402,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /**
-   * A node that hears late of the deletion of a rule lists it once more, and other nodes then begin to keep replicas of its state again. So when its last entry
-   * ends, the listeners hear of the deletion a second time, and drop them. They do not if a node of the rule is no member: then the entry has ended because
-   * that node was declared lost, and the replicas may be all that is left of a program's rule with the same name.
+   * Notifies the listeners of a deletion again when the sink's last entry is removed. A node that learns late of a
+   * rule's deletion registers it once more, and other nodes then start to replicate its state again. The second
+   * notification makes them drop those replicas.
+   *
+   * It is skipped if one of the rule's nodes is not a member. The entry was then removed because that node was declared
+   * lost, and the replicas may be all that is left of a program's rule with the same name.
    */
   #repeatDeletions(): void {
     const nowMs = this.#host.environment.clock.now();
@@ -395,7 +419,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     }
   }
 
-  /** The cause and the remedy that warnings and errors give for a sink that accepts nothing. */
+  /** Returns the cause and the remedy that warnings and errors give for a sink that accepts no events. */
   #explain(sink: SinkEntry): Silence {
     const nodes =
       sink.kind === 'stream'

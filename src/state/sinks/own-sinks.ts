@@ -19,81 +19,101 @@ import {
 } from './sink-entry.js';
 import { type KnownSinks, leaseMs, type SinkList } from './sink-list.js';
 
-/** What the writer needs. */
 export interface OwnSinksDeps {
   readonly self: string;
-  /** This node runs without replication. It writes nothing before `wake`. */
+  /** True if this node runs without replication. It then writes nothing until `wake` is called. */
   readonly isPlain: boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
   readonly list: SinkList;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly newSalt: () => string;
-  /** Resolves when every other node has the changes of the list, or has lost its lease. */
+  /** Resolves when every other node has the latest changes of the list, or has lost its lease. */
   readonly announce: () => Promise<void>;
-  /** See `ServedStreams.isRemoved`. */
+  /** Returns true if the stream with this id is known to be removed, and no other stream has its name. */
   readonly isRemoved: (stream: string, id: string) => boolean;
 }
 
-/** After a restart, the registry may list a bridge or rule that the program of this node no longer has. An entry that nobody claims within this time is deleted. */
+/**
+ * How long an entry of this node may stay unclaimed before it is deleted. After a restart, the registry may list a
+ * bridge or rule that the program no longer has.
+ */
 export const unclaimedMaxMs = 60_000;
-/** The time that other nodes have to start a bridge or rule that has moved to them. */
+/** How long the entry of a bridge or rule stays after a handover, so that other nodes can start it. */
 const handOverMs = 10_000;
 /**
- * In a network partition, two streams of one name can both reach the registry, and would overwrite each other's entry every second. So each waits this
- * long before it does.
+ * How long a stream waits before it overwrites the entry of another stream with the same name. In a network partition
+ * both can reach the registry, and would otherwise overwrite each other every second.
  */
 const replacedMaxMs = 10_000;
-/** How long a caller waits for a claim or a removal. It exceeds `leaseMs`, which `announce` takes if a node does not answer. */
+/**
+ * How long a caller waits for a claim or a removal. It exceeds `leaseMs`, which `announce` takes if a node does not
+ * respond.
+ */
 const waitMaxMs = leaseMs + 2000;
-/** The entries in one commit. Further ones go into the next. */
+/** Maximum number of entries in one commit. */
 const writesMax = 32;
 
+/** A sink that runs on this node, with its registry entry. */
 interface Own {
   readonly claim: SinkClaim;
   readonly entry: SinkEntry;
   readonly path: string;
-  /** Since when the entry is that of another stream of this name. */
+  /** Since when the registry entry has belonged to another stream with the same name. */
   replacedSinceMs?: number | undefined;
 }
 
+/** A pending deletion of a sink's entries. */
 interface Ending {
+  /** If true, the entries of all nodes are deleted, and otherwise only that of this node. */
   readonly isEverywhere: boolean;
-  /** Somebody has ended the sink on purpose, so it is not awaited either. */
+  /** Set if the sink was removed deliberately, so that its awaited entry is deleted too. */
   readonly isWanted?: true;
-  /** The entries stay until then. */
+  /** The entries stay until this time, on the monotonic clock. */
   readonly dueMs: number;
 }
 
 /**
- * Keeps the entries of this node's sinks in the registry. What the registry does not take now is written by a later `sync`.
+ * Reconciles the registry with the sinks that run on this node. Claims and removals are recorded in memory, and written
+ * in rounds, one round at a time. If a round fails, a later `sync` retries it. A node without replication writes
+ * nothing until `wake` is called.
  *
- * A registry that was lost and created anew lists no sinks, so reports would be acknowledged without them. A node recognizes it by its different salt, and
- * carries over the sinks that it remembers as _awaited_ entries. Reports wait for these until they run again, or an operator gives them up. A _mark_ below
- * `earlierRoot` records which revision was carried over, so that a node which returns later does not bring them back.
+ * A registry that was lost and recreated lists no sinks, so reports would be acknowledged without them. A node
+ * recognizes such a registry by its different salt, and carries over the sinks that it remembers as _awaited_ entries.
+ * Reports wait for these until they run again, or an operator deletes them. A marker below `earlierRoot` records which
+ * revision was carried over, so that a node that returns later does not bring them back.
  */
 export class OwnSinks {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
   lostNodes: ReadonlySet<string> = new Set();
-  /** The ids of the sinks whose resources a new registry lacks. They stop here, and are awaited from then on. */
+  /**
+   * Ids of the sinks whose resources are missing from a recreated registry. When they stop on this node, they become
+   * awaited.
+   */
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnSinksDeps;
+  /** The sinks that run on this node, by id. */
   readonly #own = new Map<string, Own>();
   /**
-   * Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for
-   * ever. For two streams see `replacedMaxMs`.
+   * The claims that still have to be written. Other claims are rewritten only if their entry is missing, so that two
+   * versions do not overwrite each other forever. For two streams with one name, see `replacedMaxMs`.
    */
   readonly #new = new Set<Own>();
-  /** By the id of the sink: the entries to delete. */
+  /** Pending deletions, by sink id. */
   readonly #ending = new Map<string, Ending>();
-  /** The sinks of an earlier registry that were deleted or given up before this node came. It may still run them from its disk. */
+  /**
+   * Ids of the sinks of an earlier registry that were deleted or abandoned before this node joined. This node may still
+   * run them from its disk.
+   */
   #givenUp: ReadonlySet<string> = new Set();
+  /** When each entry of this node was first seen without a claim, by registry path. */
   #unclaimedSinceMs = new Map<string, number>();
-  /** Resolved by the next round that succeeds. */
+  /** The promises that the next successful round resolves. */
   readonly #waiting: Pending[] = [];
   #isSyncing = false;
-  /** The next round compares all entries. Otherwise it looks only at the sinks that were claimed or ended. */
+  /** If true, the next round compares all entries. Otherwise it checks only the sinks that were claimed or removed. */
   #isRepairDue = false;
+  /** True on a node without replication until `wake` is called. Nothing is written meanwhile. */
   #isAsleep: boolean;
 
   constructor(deps: OwnSinksDeps) {
@@ -101,12 +121,12 @@ export class OwnSinks {
     this.#isAsleep = deps.isPlain;
   }
 
-  /** The ids of the sinks that no node waits for, because this one is asleep. */
+  /** The ids of the sinks that no node waits for, because this node has not started to register them. */
   get unlisted(): readonly string[] {
     return this.#isAsleep ? [...this.#own.keys()] : [];
   }
 
-  /** Lists the sinks that were claimed so far. */
+  /** Starts writing to the registry, beginning with the sinks claimed so far. */
   wake(): void {
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
@@ -142,20 +162,23 @@ export class OwnSinks {
     };
   }
 
-  /** Deletes the entry of this node, or all entries of a sink. */
+  /** Deletes this node's entry of a sink, or with `isEverywhere` all of its entries. */
   end(id: string, isEverywhere: boolean): Promise<void> {
     this.#own.delete(id);
     if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
     return this.#await(this.#request());
   }
 
-  /** Writes what the list lacks. */
+  /** Starts a round if the registry differs from this node's sinks, or if earlier work is still pending. */
   sync(): void {
     this.#isRepairDue ||= this.#findAllWrites().length > 0 || this.#findRemovedStreams().length > 0;
     if (this.#isRepairDue || this.#waiting.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
   }
 
-  /** The entries stay: the sinks of a node that has stopped still count. */
+  /**
+   * Releases the waiting callers. The entries stay in the registry, because reports must still wait for the sinks of a
+   * stopped node.
+   */
   stop(): void {
     for (const waiting of this.#waiting.splice(0)) waiting.resolve();
   }
@@ -179,7 +202,7 @@ export class OwnSinks {
   }
 
   async #syncAll(): Promise<void> {
-    // Many sinks are claimed in one go, as at the start. Waiting for a microtask lets them share their commits.
+    // Many sinks are claimed together, as at startup. Waiting for a microtask lets them share their commits.
     await Promise.resolve();
     let waiting: Pending[] = [];
     try {
@@ -195,7 +218,7 @@ export class OwnSinks {
     this.#isSyncing = false;
   }
 
-  /** Returns true if it has listed something new. */
+  /** Runs one round of writes. Returns true if it has written an entry, which must then be announced. */
   async #round(): Promise<boolean> {
     const { list, clock } = this.#deps;
     const claims = [...this.#new];
@@ -213,13 +236,17 @@ export class OwnSinks {
     await this.#commit(writes);
     for (const own of claims) this.#new.delete(own);
     for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
-    // Each deletion names the revision that it has seen, because a new stream may have taken the name meanwhile.
+    // Each deletion is conditional on the revision that was seen, because a new stream may have taken the name
+    // meanwhile.
     for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
     if (writes.length + removed.length > 0) await list.check();
     return isCarried || writes.some(({ type }) => type === 'put');
   }
 
-  /** Lists the sinks of an earlier registry as awaited. Returns false if a node that knew as much has done so: an operator may have given them up since. */
+  /**
+   * Registers the sinks of an earlier registry as awaited. Returns false if another node has already carried over this
+   * revision or a later one, because an operator may have deleted those entries since.
+   */
   async #carryOver(earlier: KnownSinks): Promise<boolean> {
     const { list, registry } = this.#deps;
     const path = nameToPath(earlierRoot, earlier.salt);
@@ -231,7 +258,8 @@ export class OwnSinks {
     this.#givenUp = new Set(isDue ? [] : missing.map(([id]) => id));
     if (isDue) {
       const writes = missing.map(([, entry]) => toPut(entry));
-      // A node that knew less has listed sinks that were deleted later. With a second mark they may be those of another registry.
+      // A node with an older list has carried over sinks that were deleted later. If there is a second marker, they may
+      // belong to another registry, and must stay.
       if (mark !== undefined && marks.length === 1) writes.push(...this.#findDeleted(earlier));
       writes.push({ type: 'put', path, value: String(earlier.revision) });
       if (!(await this.#commit(writes, [{ path, revision: mark?.revision ?? 0 }]))) return this.#carryOver(earlier);
@@ -247,7 +275,10 @@ export class OwnSinks {
     );
   }
 
-  /** Returns false if one of the `given` conditions does not hold. */
+  /**
+   * Commits the writes in batches, each together with the root key. Returns false if one of the `given` conditions does
+   * not hold.
+   */
   async #commit(writes: readonly RegistryWrite[], given: readonly RegistryCondition[] = []): Promise<boolean> {
     const { list, registry, newSalt } = this.#deps;
     for (let start = 0; start < writes.length;) {
@@ -255,7 +286,8 @@ export class OwnSinks {
       const hasAwaited = some.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
       if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
       const { salt } = list;
-      // Several nodes may find the registry empty. Only the first may set the salt, because nodes take a change of it for a new registry.
+      // Several nodes may find the registry empty. Only the first may set the salt, because nodes interpret a changed
+      // salt as a new registry.
       const conditions = salt === undefined ? [...given, { path: sinksRoot, revision: 0 }] : given;
       const root = { type: 'put', path: sinksRoot, value: salt ?? newSalt() } as const;
       const { committed } = await registry().commit({ conditions, writes: [...some, root] });
@@ -268,7 +300,7 @@ export class OwnSinks {
     return true;
   }
 
-  /** The entries that an interrupted removal has left. */
+  /** Returns the entries of removed streams, which an interrupted removal has left behind. */
   #findRemovedStreams(): readonly RegistryCondition[] {
     const { list, isRemoved } = this.#deps;
     return [...list.entries]
@@ -306,6 +338,10 @@ export class OwnSinks {
     return this.#own.get(sinkId(entry))?.path === path;
   }
 
+  /**
+   * Returns true if an entry must be deleted. Also schedules the deletion of an entry that has been unclaimed for
+   * `unclaimedMaxMs`.
+   */
   #isOver(path: string, entry: SinkEntry): boolean {
     const { clock, self, logger, list } = this.#deps;
     const sink = sinkId(entry);
@@ -322,21 +358,22 @@ export class OwnSinks {
   }
 
   /**
-   * True if an awaited sink runs here again. A `forgotten` one does not count: it was started from the resources on this disk, and stops because the new
-   * registry lacks them.
+   * Returns true if an awaited sink runs on this node again. A `forgotten` one does not count: it was started from the
+   * resources on this disk, and will stop because the new registry does not have them.
    */
   #isBack(id: string): boolean {
     const own = this.#own.get(id);
     return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);
   }
 
+  /** Returns true if the entry of a claim must be written. */
   #isMissing(own: Own): boolean {
     const { entry, path } = own;
     const { entries, newest } = this.#deps.list;
     const id = sinkId(entry);
     if (this.#own.get(id) !== own) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
-    // Another stream of this name has replaced the entry, and has given way since or will do so.
+    // Another stream with this name may have replaced the entry, and has yielded since or will do so.
     const isReplaced = entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId;
     const nowMs = this.#deps.clock.now();
     own.replacedSinceMs = isReplaced ? (own.replacedSinceMs ?? nowMs) : undefined;

@@ -3,22 +3,31 @@ import { measurePattern } from '../../base/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Sink, SinkRole } from './api.js';
 
-/** The sinks in the registry. Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
+/**
+ * Root key of the sinks in the registry. Every change below it also rewrites it, so one read shows whether anything has
+ * changed. Its value is the salt for event ids.
+ */
 export const sinksRoot = '/takers';
 
-/** The sinks that only an earlier registry has listed are below this key. An operator gives all of them up by deleting it. */
+/**
+ * Parent key of the _awaited_ sinks, which only an earlier, lost registry has listed. An operator abandons all of them
+ * by deleting this key.
+ */
 export const awaitedRoot = `${sinksRoot}/awaited`;
 
-/** Below this key, each earlier registry whose sinks were carried over has its salt as a name, and the revision of these sinks as the value. */
+/**
+ * Parent key of one marker for each earlier registry whose sinks were carried over. The marker's name is the salt of
+ * that registry, and its value is the revision that was carried over.
+ */
 export const earlierRoot = `${sinksRoot}/earlier`;
 
-/** Below this key, each sink that has a backlog has the state of that. */
+/** Prefix of the keys that hold the state of each backlog. */
 const backlogsRoot = `${sinksRoot}/backlogs/`;
 
-/** See `Backlogs`. `full` is `open` at its limit. */
+/** The state of a backlog; see `Backlogs`. `full` is like `open`, but the stream has reached its size limit. */
 export type BacklogState = 'opening' | 'open' | 'full' | 'closing';
 
-/** The key of the backlog of a sink. Its name has no character that a path must escape. */
+/** Returns the registry key of a sink's backlog. The name of such a sink has no character that a path must escape. */
 export function backlogPath(id: string): string {
   return backlogsRoot + id.replace(' ', '/');
 }
@@ -28,17 +37,17 @@ export function findBacklogId(path: string): string | undefined {
   return path.startsWith(backlogsRoot) ? path.slice(backlogsRoot.length).replace('/', ' ') : undefined;
 }
 
-/** An unknown value counts as `opening`, from which the leader of the backlog goes on. */
+/** Parses the state of a backlog. An unknown value counts as `opening`, from which the backlog's leader can recover. */
 export function textToBacklogState(text: string): BacklogState {
   return text === 'open' || text === 'full' || text === 'closing' ? text : 'opening';
 }
 
-/** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
+/** The registry entry of a sink. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface SinkEntry extends Sink {
   readonly node?: string;
-  /** That node runs without replication. */
+  /** Set if `node` runs without replication. */
   readonly isPlain?: true | undefined;
-  /** An earlier registry has listed this sink, and no node has started it again. Such an entry has no node. */
+  /** Set if an earlier registry listed this sink, and no node has started it since. Such an entry has no `node`. */
   readonly isAwaited?: true | undefined;
 }
 
@@ -47,39 +56,42 @@ export interface GroupSink extends SinkEntry {
   readonly group: string;
 }
 
-/** False for a stream. */
+/** Returns true for a rule or bridge, and false for a stream. */
 export function isGroupSink(sink: SinkEntry): sink is GroupSink {
   return sink.group !== undefined;
 }
 
-/** The entry that stands for a sink until it is back. */
+/** Returns the placeholder entry that represents a sink until it runs again. */
 export function toAwaited({ kind, name, patterns, streamId, partition, group }: Sink): SinkEntry {
   const details = { ...(streamId !== undefined && { streamId }), ...(group !== undefined && { group }) };
   return { kind, name, patterns, ...details, ...(partition && { partition }), isAwaited: true };
 }
 
-/** False for the keys below the root that name no sink. */
+/** Returns false for the keys at or below the root that are not sink entries. */
 export function isEntryPath(path: string): boolean {
   return path !== sinksRoot && path !== awaitedRoot && !path.startsWith(`${earlierRoot}/`);
 }
 
-/** Names a sink in logs and maps. */
+/** Returns the id of a sink, as used in logs and maps. */
 export function sinkId({ kind, name }: Pick<Sink, 'kind' | 'name'>): string {
   return `${kind} ${name}`;
 }
 
-/** All partitions of a stream subscribe with the same id, so that an event for one of them passes the others too. */
+/**
+ * Returns the id of a sink's bus subscription. All partitions of a stream share it, so that an event for one of them
+ * bypasses the subscriptions of the others too.
+ */
 export function subscriptionId({ kind, name, partition }: Sink): string {
   return sinkId({ kind, name: partition?.group ?? name });
 }
 
-/** The key of an entry. */
+/** Returns the registry key of an entry. */
 export function entryToPath({ kind, name, node, isAwaited }: Omit<SinkEntry, 'patterns'>): string {
   const path = nameToPath(`${isAwaited === true ? awaitedRoot : sinksRoot}/${kind}`, name);
   return node === undefined ? path : nameToPath(path, node);
 }
 
-/** Equal entries have equal texts. */
+/** Serializes an entry with a fixed field order, so that equal entries give equal strings. */
 export function entryToText(entry: SinkEntry): string {
   const { kind, name, patterns, streamId, partition, group, node, roles, isPlain, isAwaited, takesBacklog } = entry;
   return JSON.stringify({
@@ -97,7 +109,7 @@ export function entryToText(entry: SinkEntry): string {
   });
 }
 
-/** Throws for a value that this release did not write. */
+/** Parses an entry. Throws if the value is not a valid entry. */
 export function textToEntry(text: string): SinkEntry {
   const entry: unknown = JSON.parse(text);
   if (!isEntry(entry)) throw new TypeError('it is no stream, bridge or rule with patterns');

@@ -20,7 +20,7 @@ export class SinkIndex {
   readonly #trie = new TopicTrie(toTopicSinks);
   readonly #partitioned = new Map<string, PartitionSinks>();
 
-  /** Throws `invalid-topic`. */
+  /** Returns the sinks of a topic. Throws `invalid-topic`. */
   find(topic: string): TopicSinks {
     return this.#trie.find(topic).match;
   }
@@ -43,7 +43,7 @@ export class SinkIndex {
     return sinks;
   }
 
-  /** Returns the value of the trie if this was its last partition. */
+  /** Removes a partition. Returns the trie value if this was its last partition. */
   #removePartition(entry: SinkEntry, { index }: Partition): PartitionSinks | undefined {
     const sinks = this.#partitioned.get(groupText(entry));
     sinks?.byIndex.delete(index);

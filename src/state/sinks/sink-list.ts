@@ -18,25 +18,27 @@ import {
 } from './sink-entry.js';
 import { SinkIndex, type TopicSinks } from './sink-index.js';
 
-/** A node acknowledges for this long after it has asked the registry. So a new sink waits at most this long for a node that is partitioned. */
+/**
+ * How long a node trusts its list after it has queried the registry. A new sink therefore waits at most this long for a
+ * partitioned node.
+ */
 export const leaseMs = 5000;
 
-/** The time that the watch has to bring a change. After it the node reads all entries. */
+/** How long to wait for the watch to deliver a known change, before reading all entries instead. */
 const catchUpMs = 250;
 
 const noRoot = { revision: 0, value: undefined };
 
-/** The sinks that one registry has listed. */
+/** A snapshot of the sinks of one registry. */
 export interface KnownSinks {
-  /** Names the registry. */
+  /** Identifies the registry. */
   readonly salt: string;
-  /** That of the key `sinksRoot`. */
+  /** Revision of the key `sinksRoot`. */
   readonly revision: number;
-  /** By their ids. */
+  /** The sinks, by id. */
   readonly sinks: ReadonlyMap<string, SinkEntry>;
 }
 
-/** What the list needs. */
 export interface SinkListDeps {
   readonly registry: () => Pick<Registry, 'get' | 'list' | 'watch'>;
   readonly clock: Clock;
@@ -44,19 +46,30 @@ export interface SinkListDeps {
   readonly changed: () => void;
 }
 
-/** The sinks of the cluster as this node knows them. It follows the changes in the registry, so a new sink costs the same however many there are. */
+/**
+ * This node's cache of the sinks in the registry. A watch applies changes incrementally, so the cost of a new sink does
+ * not depend on the number of sinks.
+ *
+ * The cache is trusted (`isFresh`) for `leaseMs` from the start of the last successful `check` or `read`. `ListLease`
+ * calls these periodically. Every change of the list also rewrites the root key, so `check` only has to compare that
+ * key's revision.
+ *
+ * The value of the root key is a salt that identifies the registry. If it changes, the registry was lost and recreated.
+ * The sinks of the old registry are then held as `earlier`, and still match topics until `OwnSinks` has carried them
+ * over.
+ */
 export class SinkList {
   /** A random string that identifies the registry. `undefined` until the first sink is listed. */
   salt: string | undefined;
-  /** Grows whenever `find` may give another answer. */
+  /** Incremented whenever the result of `find` may change. */
   changeCount = 0;
   readonly #deps: SinkListDeps;
   readonly #entries = new Map<string, SinkEntry>();
   readonly #newest = new Map<string, SinkEntry>();
   readonly #backlogs = new Map<string, BacklogState>();
-  /** The entries of each sink by their keys, the newest last. */
+  /** The entries of each sink, by sink id and then by registry key, the newest last. */
   readonly #bySink = new Map<string, Map<string, SinkEntry>>();
-  /** Of all keys, also of the root and of those that name no sink. */
+  /** The revision of every key, including the root and the keys that are not sink entries. */
   readonly #revisions = new Map<string, number>();
   readonly #index = new SinkIndex();
   readonly #ids = new WeakMap<SinkEntry, string>();
@@ -64,8 +77,10 @@ export class SinkList {
   /** The list has all changes up to this revision of the registry. */
   #revision: number | undefined;
   #earlier: KnownSinks | undefined;
+  /** Number of updates applied so far. It reveals whether the list changed while a request was in flight. */
   #updateCount = 0;
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
+  /** When the lease expires, on the monotonic clock. */
   #freshUntilMs = -Infinity;
   #isStopped = false;
 
@@ -73,17 +88,17 @@ export class SinkList {
     this.#deps = deps;
   }
 
-  /** All entries, by their key. */
+  /** All entries, by registry key. */
   get entries(): ReadonlyMap<string, SinkEntry> {
     return this.#entries;
   }
 
-  /** The newest entry of each sink, by its id. A node that is away may have left older patterns. */
+  /** The newest entry of each sink, by sink id. The entry of an offline node may have older patterns. */
   get newest(): ReadonlyMap<string, SinkEntry> {
     return this.#newest;
   }
 
-  /** The sinks that have a backlog, by their ids. */
+  /** The state of each backlog, by sink id. */
   get backlogs(): ReadonlyMap<string, BacklogState> {
     return this.#backlogs;
   }
@@ -92,17 +107,17 @@ export class SinkList {
     return this.#revision !== undefined;
   }
 
-  /** False if there may be a sink that this node has not heard of. */
+  /** True while the lease is valid. Otherwise there may be a sink that this node does not know. */
   get isFresh(): boolean {
     return this.#deps.clock.now() < this.#freshUntilMs;
   }
 
-  /** The sinks of a registry before this one. They count on this node until `releaseEarlier`. */
+  /** The sinks of an earlier, lost registry. This node still waits for them until `releaseEarlier`. */
   get earlier(): KnownSinks | undefined {
     return this.#earlier;
   }
 
-  /** What this node must still know after a restart. */
+  /** The snapshot to persist across a restart. */
   get known(): KnownSinks | undefined {
     const { salt, revision = this.#revisions.get(sinksRoot) ?? 0 } = this.#earlier ?? { salt: this.salt };
     return salt === undefined ? undefined : { salt, revision, sinks: this.#newest };
@@ -112,20 +127,23 @@ export class SinkList {
     return this.#revisions.has(path);
   }
 
-  /** 0 for a key that is missing. */
+  /** Returns the revision of a key, or 0 if it does not exist. */
   revisionOf(path: string): number {
     return this.#revisions.get(path) ?? 0;
   }
 
-  /** Lets these sinks count until `releaseEarlier`, or until the registry shows their salt. */
+  /**
+   * Includes the sinks of an earlier registry in the list until `releaseEarlier`, or until the registry turns out to
+   * have the same salt.
+   */
   holdEarlier(known: KnownSinks): void {
     const sinks = new Map(Array.from(known.sinks, ([id, entry]) => [id, toAwaited(entry)]));
-    // An empty list counts too: it tells a node that knew less that its sinks were deleted.
+    // An empty list matters too: it shows that the sinks carried over by a node with an older list were deleted.
     this.#earlier = { ...known, sinks };
     for (const id of sinks.keys()) this.#findNewest(id);
   }
 
-  /** The registry has these earlier sinks now, or an operator has given them up. */
+  /** Drops the earlier sinks, because the registry now has them or an operator has abandoned them. */
   releaseEarlier(earlier: KnownSinks): void {
     if (this.#earlier !== earlier) return;
     this.#earlier = undefined;
@@ -133,7 +151,7 @@ export class SinkList {
     this.#deps.changed();
   }
 
-  /** The entries of one sink, with their keys. */
+  /** Returns the entries of one sink, with their registry keys. */
   entriesOf(id: string): Iterable<[string, SinkEntry]> {
     return this.#bySink.get(id) ?? [];
   }
@@ -145,28 +163,35 @@ export class SinkList {
     );
   }
 
-  /** A cached `sinkId`. Each report looks its sinks up in maps, and V8 would have to hash a newly built string each time. */
+  /**
+   * A cached `sinkId`. Each report looks up its sinks in maps, and V8 would have to hash a newly built string each
+   * time.
+   */
   idOf(sink: SinkEntry): string {
     let id = this.#ids.get(sink);
     if (id === undefined) this.#ids.set(sink, (id = sinkId(sink)));
     return id;
   }
 
-  /** The entry by which a node runs a bridge or rule. */
+  /** Returns the entry of a bridge or rule on the given node. */
   findEntry(id: string, node: string): SinkEntry | undefined {
     for (const entry of this.#bySink.get(id)?.values() ?? []) if (entry.node === node) return entry;
     return undefined;
   }
 
-  /** Throws `invalid-topic`. */
+  /** Returns the sinks of a topic. Throws `invalid-topic`. */
   find(topic: string): TopicSinks {
     const match = this.#index.find(topic);
     if (!isNoteTopic(topic)) return match;
-    // As on the bus, a stream, bridge or rule for all topics does not get these.
+    // These internal topics carry commands and alarms to a history. As on the bus, a catch-all pattern does not match
+    // them.
     return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesNotes(text))) };
   }
 
-  /** Renews the lease. When it resolves, the list has each change from before the call. It reads all entries only if the watch is behind. */
+  /**
+   * Renews the lease. When it resolves, the list has every change from before the call. It reads all entries only if
+   * the watch is behind.
+   */
   async check(): Promise<void> {
     if (!this.isLoaded) return this.read();
     const { clock, registry } = this.#deps;
@@ -176,7 +201,8 @@ export class SinkList {
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(sinksRoot) ?? 0;
-      // The list may be ahead of the answer if the watch has brought a change meanwhile. If it was ahead before, it is that of an earlier registry.
+      // The list may be ahead of the response if the watch has delivered a change meanwhile. If it was already ahead
+      // before, it belongs to an earlier registry.
       if (known === wanted || (known > wanted && this.#updateCount > updateCount)) return this.#renew(askedMs);
       const mayCome = known < wanted && this.#watch?.closed === false && clock.now() < untilMs;
       if (!mayCome) return this.read();
@@ -260,7 +286,10 @@ export class SinkList {
     else this.#backlogs.set(id, textToBacklogState(value));
   }
 
-  /** A new registry does not know the sinks of the old one, which does not mean that they are gone. */
+  /**
+   * Holds the current sinks as `earlier` when the salt changes. A new registry does not know the sinks of the old one,
+   * but they may still exist.
+   */
   #leaveRegistry(): void {
     const known = this.salt === undefined ? undefined : this.known;
     if (known === undefined) return;

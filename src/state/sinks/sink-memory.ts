@@ -7,7 +7,6 @@ import type { StateStore } from '../../io/storage/state-store.js';
 import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';
 import type { KnownSinks } from './sink-list.js';
 
-/** What the memory needs. */
 export interface SinkMemoryDeps {
   readonly store: StateStore;
   readonly clock: Clock;
@@ -15,15 +14,21 @@ export interface SinkMemoryDeps {
   readonly known: () => KnownSinks | undefined;
 }
 
-/** The stored name of the table of sinks. */
+/** Name of the table in the state store. Stored names call a sink a taker. */
 const tableName = 'takers';
-/** Every other key is the id of a sink, which has a space. */
+/**
+ * Key of the record with the registry's salt and revision. It cannot collide with the other keys, which are sink ids
+ * and contain a space.
+ */
 const registryKey = 'registry';
-/** A save compares the whole list with the table, and many sinks often start together. So changes are collected for this long. */
+/**
+ * Delay that batches changes into one save. A save compares the whole list with the table, and many sinks often start
+ * together.
+ */
 const saveMs = 250;
 const saveAgainMs = 2000;
 
-/** Keeps the sinks that a node knows in its data folder, so that it can tell a new registry of them. */
+/** Persists the list of sinks in the data directory, so that the node can carry them over to a recreated registry. */
 export class SinkMemory {
   readonly #deps: SinkMemoryDeps;
   #cancelTimer: CancelTimer | undefined;
@@ -34,7 +39,7 @@ export class SinkMemory {
     this.#deps = deps;
   }
 
-  /** What the node knew when it stopped. */
+  /** Returns the list that was saved before the node stopped. */
   load(): KnownSinks | undefined {
     const sinks = new Map<string, SinkEntry>();
     let registry: unknown;
@@ -50,7 +55,7 @@ export class SinkMemory {
     return typeof salt === 'string' && typeof revision === 'number' ? { salt, revision, sinks } : undefined;
   }
 
-  /** Call it after each change of the list. */
+  /** Schedules a save. Call it after each change of the list. */
   saveSoon(delayMs: number = saveMs): void {
     const { clock } = this.#deps;
     if (!this.#isStopped) this.#cancelTimer ??= clock.setTimer(after(clock.now(), delayMs), () => void this.#save());
@@ -79,7 +84,10 @@ export class SinkMemory {
     }
   }
 
-  /** Returns true if it has changed something. The revision comes last, so that it never claims more than the table has. */
+  /**
+   * Writes the differences to the table, and returns true if there were any. The revision is written last, so that it
+   * is never ahead of the entries.
+   */
   #write({ salt, revision, sinks }: KnownSinks): boolean {
     const table = createExemptTable(this.#deps.store, tableName);
     const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !sinks.has(key));

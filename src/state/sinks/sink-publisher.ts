@@ -20,14 +20,13 @@ import type { SinkList } from './sink-list.js';
 import { Delivery } from './sink-queue.js';
 import type { SinkSender } from './sink-sender.js';
 
-/** What the publisher needs. */
 export interface SinkPublisherDeps {
   readonly host: FeatureHost;
   readonly list: SinkList;
   readonly lease: Pick<ListLease, 'refusesReports' | 'awaitRenewal'>;
   readonly sender: Pick<SinkSender, 'queueOf'>;
   readonly eventIds: EventIds;
-  /** `undefined` until the node stops. */
+  /** Returns the error for new events once the node has stopped, and `undefined` before. */
   readonly findStopError: () => ClusterError | undefined;
 }
 
@@ -37,7 +36,7 @@ interface Publication {
   readonly topic: string;
   readonly value: unknown;
   readonly options: ConfirmOptions;
-  /** The id that the caller has given. */
+  /** The event id given by the caller, if any. */
   readonly id: string | undefined;
   /** The deadline for the sinks, on the monotonic clock. */
   readonly untilMs: number;
@@ -47,9 +46,9 @@ interface Publication {
 /** The deliveries of one event, ready to be queued. */
 interface FanOut {
   readonly sinks: readonly SinkEntry[];
-  /** One for each sink; `undefined` if `exceptGroups` or the hook `onDeliver` keeps the event from it. */
+  /** One delivery for each sink; `undefined` if `exceptGroups` or the hook `onDeliver` excludes that sink. */
   readonly deliveries: readonly (Delivery | undefined)[];
-  /** Delays sending until the batch of the event leaves; `undefined` if it goes at once. */
+  /** Defers sending until the event's batch is flushed; `undefined` if the event is sent immediately. */
   readonly later: Bypassed['later'];
 }
 
@@ -58,20 +57,26 @@ const reportTimeoutMs = 20_000;
 const noFanOut: FanOut = { sinks: [], deliveries: [], later: undefined };
 
 /**
- * Publishes an event to its ordinary subscribers on the bus, and queues one `Delivery` for each of its sinks. `Sinks` documents the public methods.
+ * Publishes an event to its ordinary subscribers on the bus, and queues one `Delivery` for each of its sinks. `Sinks`
+ * documents the public methods.
  *
- * Each batch costs calls and fsyncs whatever its size, so deliveries may wait for others. How long depends on the kind of the event:
+ * Each batch costs calls and fsyncs whatever its size, so deliveries may be delayed to share one. The delay depends on
+ * the kind of the event:
  *
- * - A `report` goes at once if it is alone, and on the beat of reports while reports overlap (`Beat`, decision 72).
- * - A `lingering-report` comes from a client that is in no hurry, and waits for a larger batch (`Linger`, decision 147).
- * - An `output` of a rule joins the beat of reports while that is on, but never starts it. An output often overlaps the report that caused it, so
- *   even a lone device would then have to wait for the beat. Outputs that overlap each other start a second beat.
+ * - A `report` is sent immediately if it is alone. While reports overlap, it waits for the next _beat_, a short
+ *   batching interval (`Beat`, decision 72).
+ * - A `lingering-report` comes from a client that is not latency-sensitive, and waits for a larger batch (`Linger`,
+ *   decision 147).
+ * - An `output` of a rule joins the beat of reports while that is on, but never starts it. An output often overlaps the
+ *   report that caused it, so even a lone device would then have to wait for the beat. Outputs that overlap each other
+ *   start a second beat.
  */
 export class SinkPublisher {
   readonly linger: Linger;
   readonly #deps: SinkPublisherDeps;
   readonly #reportBeat: Beat;
   readonly #outputBeat: Beat;
+  /** Resolved when the list is first loaded, or the node stops. Outputs that are published earlier wait for it. */
   readonly #earlyOutputs = new Pending();
 
   constructor(deps: SinkPublisherDeps) {
@@ -93,7 +98,7 @@ export class SinkPublisher {
     try {
       return ((memo && this.#findOnlySinks(topic, memo)) ?? list.find(topic).sinks).length > 0;
     } catch {
-      // The topic is invalid, and `keep` says why.
+      // The topic is invalid. Let `keep` report the error.
       return true;
     }
   }
@@ -121,7 +126,9 @@ export class SinkPublisher {
     return keeping.outcome;
   }
 
-  /** Nobody would send an output again. So it has no deadline, and goes to the sinks that this node knows even if the lease has expired. */
+  /**
+   * Nobody would resend an output. So it has no deadline, and goes to the known sinks even if the lease has expired.
+   */
   keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
     const keeping = new Keeping();
     const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, keeping };
@@ -129,7 +136,7 @@ export class SinkPublisher {
       this.#earlyOutputs.promise
         .then(() => this.#publish(output, false))
         .catch((error: unknown) => keeping.thrown(error));
-      // The receivers are not known yet, and 0 would tell the rule that there are none.
+      // The receivers are not known yet, and 0 would signal to the rule that there are none.
       return { reached: 1, outcome: keeping.outcome };
     }
     try {
@@ -142,7 +149,7 @@ export class SinkPublisher {
     return keeping;
   }
 
-  /** Outputs that come before the list is loaded wait for this call. If the node has stopped, they fail. */
+  /** Releases the outputs that were published before the list was loaded. If the node has stopped, they fail. */
   releaseEarlyOutputs(): void {
     this.#earlyOutputs.resolve();
   }
@@ -153,7 +160,10 @@ export class SinkPublisher {
     else this.#deps.host.environment.clock.afterTurn(run);
   }
 
-  /** The sinks of a topic, if the bus has nothing to do for it. Throws `invalid-topic`. */
+  /**
+   * Returns the sinks of a topic if the bus has nothing to do for it, and otherwise `undefined`. Throws
+   * `invalid-topic`.
+   */
   #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
     const { host, list } = this.#deps;
     const { audience } = host.clusterParts.bus.bypass;
@@ -168,8 +178,9 @@ export class SinkPublisher {
   }
 
   /**
-   * A hook of the bus may change the topic, so the sinks are looked up in a callback that runs after the hooks. Sinks are subscribers too, and its result
-   * tells the bus to leave them out. They are queued only when the bus has the event, or a subscriber could see the output of a rule before its cause.
+   * Publishes through the bus. A hook of the bus may change the topic, so the sinks are looked up in a callback that
+   * runs after the hooks. Sinks are subscribers too, so the callback's result makes the bus skip them. The deliveries
+   * are queued only after the bus has the event, or a subscriber could see the output of a rule before its cause.
    */
   #publish(publication: Publication, needsRenewal: boolean): void {
     this.#throwIfStopped();
@@ -201,7 +212,7 @@ export class SinkPublisher {
     report.keeping.published(emptyReceipt, false);
   }
 
-  /** `draft` is the event as the hooks have left it. */
+  /** Creates the deliveries of an event, and chooses their batch. `draft` is the event after the hooks have run. */
   #prepare(publication: Publication, draft: Draft, sinks: readonly SinkEntry[]): FanOut {
     if (sinks.length === 0) return noFanOut;
     const tenant = findBusTenant(draft.topic);
@@ -248,21 +259,23 @@ export class SinkPublisher {
     const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
     keeping.onEnd = ownBeat.begin();
     const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
-    // A queue keeps its order, so sending this event also sends the reports that linger in it. Their ordinary subscribers must get them first.
+    // A queue preserves order, so sending this event also sends the reports that linger in it. Their ordinary
+    // subscribers must get them first.
     if (beat.isOn) beat.later(this.linger.flushLive);
     else this.linger.flushLive();
     return beat.isOn ? beat.later : undefined;
   }
 
   /**
-   * A batch is sent in one turn, so a tenant could block the event loop by filling it over many turns. Until the batch leaves, its deliveries therefore
-   * count as unanswered, which pauses the clients of a tenant that has too many.
+   * Counts a tenant's batched deliveries as in flight until the batch is flushed, which pauses the clients of a tenant
+   * that has too many. A batch is sent in one turn, so a tenant could otherwise block the event loop by filling it over
+   * many turns.
    */
   #countBatched(tenant: string, deliveries: number, later: Beat['later']): void {
     const { clock } = this.#deps.host.environment;
     const turns = tenantTurnsOf(clock);
     later(turns.countRemote(tenant, deliveries));
-    // The pause also hits clients that are in a hurry, so it must not last until the lingering reports are due.
+    // The pause also affects latency-sensitive clients, so it must not last until the lingering reports are due.
     if (turns.isUsedUp(tenant)) clock.afterTurn(this.linger.flush);
   }
 

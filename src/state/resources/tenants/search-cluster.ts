@@ -30,7 +30,7 @@ export interface TenantAnswers<Answer> extends NodeAnswers<Answer> {
   readonly away: readonly string[];
   /** Nodes under `tenantNodesPath` that are offline and declared lost. */
   readonly lost: readonly string[];
-  /** Nodes of an earlier release, which lack the method. */
+  /** Nodes of an older release, which do not have the method. */
   readonly older: readonly string[];
 }
 

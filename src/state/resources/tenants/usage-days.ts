@@ -1,7 +1,7 @@
 import { createTraffic, type Traffic } from '../../../cluster/access/usage-meter.js';
 import { timeToText } from '../../../base/date-text.js';
 
-/** What a tenant has used on one day. */
+/** The usage of one tenant on one day. */
 export interface UsageRow extends Readonly<Traffic> {
   readonly tenant: string;
   /** The day in UTC, such as `2026-01-31`. */
