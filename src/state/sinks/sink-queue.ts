@@ -9,25 +9,27 @@ import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 
-/** Called once; without an error the sink has the event, or does not count any more. */
+/** Called once when a delivery ends. Without an error, the sink has the event or has been removed. */
 export type OnDelivered = (error?: ClusterError) => void;
 
 /**
- * One event for one sink. It is a class because of pretenuring: once many objects of a literal have lived long, as behind a stuck sink, V8 allocates all
- * later ones in the old generation.
+ * One event for one sink. It is a class, and not an object literal, to avoid pretenuring: once many objects of a
+ * literal have lived long, as behind a stuck sink, V8 allocates all later ones in the old generation.
  */
 export class Delivery implements Live<Delivery>, StreamDelivery {
   readonly event: KeptEvent;
   readonly key: string | undefined;
-  /** On the monotonic clock. */
+  /** The deadline, on the monotonic clock. `Infinity` for the output of a rule. */
   readonly untilMs: number;
   readonly done: OnDelivered;
   liveNext: Delivery | undefined = undefined;
   livePrevious: Delivery | undefined = undefined;
   isLive = false;
-  /** It was held for a batch, by `Beat` or `Linger`. */
+  /** True if `Beat` or `Linger` delayed the event for a batch. */
   hasWaited = false;
-  /** It waits for a tick to send it, because its own attempt or that of an earlier event has failed. */
+  /**
+   * True while the event waits for a tick to send it, because its own attempt or that of an earlier event has failed.
+   */
   isUnsent = false;
   encoded: StreamDelivery['encoded'] = undefined;
 
@@ -39,48 +41,64 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   }
 }
 
-/** What is known of a sink that takes nothing. */
+/** The diagnosis of a sink that accepts no events, for warnings and errors. */
 export interface Silence {
-  /** It is shown if the sink has given no error. */
+  /** The cause to show if the sink itself has returned no error. */
   readonly cause: string;
   readonly remedy: string;
-  /** None of its nodes is a member. */
+  /** True if none of the sink's nodes is a member, or if the sink is awaited after the loss of a registry. */
   readonly isAway: boolean;
-  /** The nodes that run it or keep its data. */
+  /** The nodes that run the sink or store its data. */
   readonly nodes?: readonly string[];
 }
 
-/** How a queue shares the node with others. The sinks of the operator have only the limits of their own queues. */
+/** How a queue shares the node with other queues. The operator's sinks are limited only by their own queues. */
 export type SinkScheduling = { readonly kind: 'operator' } | TenantScheduling;
 
-/** A tenant can have hundreds of sinks, so their queues share limits and the turns of that tenant. */
+/**
+ * Scheduling of a tenant's queue. A tenant can have hundreds of sinks, so their queues share its limits and its time
+ * slices.
+ */
 export interface TenantScheduling {
-  /** All rules of a tenant refuse together when its quota of steps is used up. So a `tenant-rule` retries fewer events at a time than its other sinks. */
+  /**
+   * All rules of a tenant reject events together when its step quota is used up. So a `tenant-rule` retries fewer
+   * events at a time than the tenant's other sinks.
+   */
   readonly kind: 'tenant' | 'tenant-rule';
-  /** The events with a deadline that wait in the queues to all sinks of the tenant. */
+  /** Number of events with a deadline in the queues of all sinks of the tenant. */
   readonly waiting: { count: number };
-  /** Called when the rules of the tenant lack steps. Pauses its clients until the result is called. */
+  /**
+   * Pauses the tenant's clients until the returned function is called. Used when the tenant's step quota is exhausted.
+   */
   readonly holdSenders: () => () => void;
-  /** Calls `done` when the attempts so far have had the turn of the tenant. Until then the queue retries nothing. */
+  /**
+   * Calls `done` once the attempts started so far have run in the tenant's time slice. Until then the queue retries
+   * nothing.
+   */
   readonly afterAttempts: (done: () => void) => void;
-  /** See `TenantTurns.toTimedWork`. */
+  /** Wraps the queue's timer callback, so that it is scheduled as work of the tenant. See `TenantTurns.toTimedWork`. */
   readonly toTimedWork: (tick: () => void) => () => void;
 }
 
-/** What a queue needs. */
 export interface SinkQueueDeps {
   readonly id: string;
   readonly explain: () => Silence;
   readonly clock: Clock;
   readonly concerns: Concerns;
   readonly scheduling: SinkScheduling;
-  /** Gives the event to the sink, or returns false if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
+  /**
+   * Starts an attempt to deliver the event. Returns false if none could start, as when no node runs the sink. Unless
+   * `isFirst` is set, an earlier attempt may still be in flight.
+   */
   readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
-  /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
+  /** Called on each tick while an event has waited for `stuckAfterMs`, and the sink is offline or overloaded. */
   readonly onStuck?: () => void;
 }
 
-/** The remedy for a sink that refuses at a limit. The usual advice to check its disks and nodes would mislead, because it does answer. */
+/**
+ * Returns the remedy for a sink that rejects events because of a limit. The default advice to check its disks and nodes
+ * would mislead, because it does respond.
+ */
 function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
   const end = 'Reports then resume automatically.';
   if (readField(error?.details, 'isBackpressure') === true) {
@@ -99,75 +117,121 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
 
 /** The period of the tick, which retries events and checks their deadlines. */
 const retryMs = 100;
-/** The retries per millisecond for a sink that accepts nothing. Without a limit, a full sink would refuse every waiting report in each tick (commit 543c55e20). */
+/**
+ * Retries per millisecond for a sink that accepts nothing. Without this limit, a full sink would have to reject every
+ * waiting report on each tick.
+ */
 const stuckPerMs = 5;
-/** The smallest window of a tenant's rule. With a window of one, a single event that is always refused blocks the queue (commit 30aea367a). */
+/**
+ * The smallest retry window of a tenant's rule. With a window of one, a single event that is always rejected would
+ * block the queue.
+ */
 const windowMin = 4;
-/** A tenant's rule that has accepted nothing for this long is retried only every `stalledRetryMs`, because the retries of 150 stuck rules add up (commit f644ab219). */
+/**
+ * A tenant's rule that has accepted nothing for this long is retried only every `stalledRetryMs`, because the retries
+ * of many stuck rules add up.
+ */
 const stalledAfterMs = 2000;
 const stalledRetryMs = 500;
-/** After its last refusal for lack of steps, a rule holds the senders back for so long. A sink that is stuck for another reason must not stop its whole tenant. */
+/**
+ * How long a rule keeps the tenant's clients paused after its last rejection for an exhausted step quota. A sink that
+ * is stuck for another reason must not stop its whole tenant.
+ */
 const holdMsMax = 1000;
 /**
- * After this wait a sink may get a backlog (decision 125). A burst or the failover from a dead process is over sooner, and the waiting reports can still
- * meet their deadline.
+ * How long an event must wait before its sink may get a backlog (decision 125). A burst, or the failover from a dead
+ * process, ends sooner, and the waiting reports can still meet their deadline.
  */
 const stuckAfterMs = 5000;
-/** A sink that has accepted nothing for this long gets a warning. An ordinary failover is over sooner. */
+/** A sink that has accepted nothing for this long gets a warning. An ordinary failover ends sooner. */
 const concernAfterMs = 10_000;
-/** A success ends that warning, but none comes if the devices have moved to other nodes. So for a running sink it also ends after this time without a waiting event. */
+/**
+ * The warning of a running sink is cleared after this time without a waiting event. Normally a success clears it, but
+ * none comes if the devices have moved to other nodes.
+ */
 const idleConcernMs = 60_000;
-/** With this many events in the queue, further reports get `overloaded`. Outputs, which have no deadline, are never refused: their rules limit them. */
+/**
+ * Maximum size of the queue. Further reports get `overloaded`. Outputs, which have no deadline, are never rejected,
+ * because their rules limit them.
+ */
 const deliveriesMax = 100_000;
-/** All sinks of a tenant together are limited to `tenantWaitingMax`. A sink with fewer waiting events than this is not the cause, and still gets more. */
+/**
+ * A queue below this size is exempt from `tenantWaitingMax`, the limit for all sinks of a tenant, because it is not the
+ * cause of the overload.
+ */
 const fewDeliveries = 100;
-/** The bounds of the window. A refusal costs several times as much as a success, and thousands in one turn block a node for over 100 ms (commit 986ac0284). */
+/**
+ * Bounds of the retry window. A rejection costs several times as much as a success, and thousands in one turn block a
+ * node for over 100 ms.
+ */
 const tickRepetitions = { min: 1024, max: 4096 };
 /**
- * The next window is this many times the retries that the sink has accepted of the last one, as in the slow start of TCP. It dates from commit
- * f96d16b7b, which records no measurement for it.
+ * The next retry window is this many times the number of retries that the sink accepted from the last one, as in TCP
+ * slow start.
  */
 const windowGrowth = 2;
 
 /**
- * The events that this node owes to one sink, in the order of their publication. Each is first _held_ until its batch leaves, and then _in flight_, together
- * with any number of others. It ends when the sink accepts it, refuses it for good or is removed, or when its deadline passes.
+ * The events that this node still has to deliver to one sink, in publication order. `SinkSender` owns one queue for
+ * each sink. An event is in one of three states:
  *
- * After any other failure it is _unsent_. While an event is unsent, new ones become unsent too, so that they do not overtake it. Each tick sends the oldest
- * unsent events again. Their number is the _window_, which grows only while the sink accepts them.
+ * - _Held_ until its batch is flushed.
+ * - _In flight_, together with any number of others.
+ * - _Unsent_, after a transient failure. While any event is unsent, new ones become unsent too, so that they do not
+ *   overtake it.
+ *
+ * An event leaves the queue when the sink accepts it, rejects it permanently or is removed, or when its deadline
+ * passes. Its `done` is then called exactly once.
+ *
+ * A periodic tick resends the oldest unsent events. Their number is the _retry window_, which grows only while the sink
+ * accepts them. The tick also raises a warning for a stuck sink, and requests a backlog for it.
  */
 export class SinkQueue {
   readonly #deps: SinkQueueDeps;
   readonly #onTimer: () => void;
+  /** All events that have not ended, in any state. */
   readonly #open = new LiveList<Delivery>();
+  /** Number of events in `#open` with `isUnsent`. */
   #unsentCount = 0;
-  /** No open event has an earlier deadline. */
+  /** A lower bound of the deadlines in `#open`, so that most ticks need no scan. */
   #untilMs = Infinity;
-  /** They wait for the next beat. */
+  /** The events that wait for their batch to be flushed. */
   readonly #held: Delivery[] = [];
   #cancelTimer: CancelTimer | undefined;
   #lastError: ClusterError | undefined;
-  /** Made once, because its stack would be most of the work of a refusal. */
+  /**
+   * The cached error for the tenant's limit, because creating its stack trace would be most of the cost of a rejection.
+   */
   #tenantRefusal: ClusterError | undefined;
-  /** Since when events wait, and none has succeeded. */
+  /** Since when events have waited without any success. */
   #stuckSinceMs: number | undefined;
-  /** When a tick last saw an event that waits. */
+  /** When a tick last found the queue non-empty. */
   #waitedAtMs = 0;
+  /** The earliest time for the next retry window. */
   #resendAtMs = 0;
+  /** True while the last retry window still waits for the tenant's time slice. */
   #awaitsTurn = false;
   /**
-   * A sink that is merely too slow needs a backlog too, but its successes keep resetting `#stuckSinceMs`. So the queue picks its newest event, and times
-   * how long that waits.
+   * An event whose waiting time is being measured, picked as the newest one. It detects a sink that is merely too slow.
+   * Such a sink needs a backlog too, but its successes keep resetting `#stuckSinceMs`.
    */
   #sample: Delivery | undefined;
+  /** When that measurement began. It continues if the sampled event fails and is replaced. */
   #sampleSinceMs: number | undefined;
-  /** The last attempt that failed found no node, or no capacity. */
+  /** True if the last failed attempt found no node, or an overloaded sink. */
   #isRefusing = false;
-  /** The retries that have succeeded since the last window was sent. Unanswered ones do not count, or a node that is behind would get ever larger windows. */
+  /**
+   * Number of retries that have succeeded since the last window was sent. Retries in flight do not count, or a node
+   * that is behind would get ever larger windows.
+   */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
-  /** Set until no event waits for a repetition, or for `holdMsMax`. */
+  /**
+   * Resumes the tenant's clients. Set while they are paused, which lasts until no event is unsent or `holdMsMax` has
+   * passed since `#busyAtMs`.
+   */
   #endHold: (() => void) | undefined;
+  /** When the sink last rejected an event for an exhausted step quota. */
   #busyAtMs = 0;
 
   constructor(deps: SinkQueueDeps) {
@@ -176,7 +240,7 @@ export class SinkQueue {
     this.#onTimer = deps.scheduling.kind === 'operator' ? tick : deps.scheduling.toTimedWork(tick);
   }
 
-  /** With `later`, it is sent together with others. */
+  /** Queues an event. With `later`, sending is deferred so that it joins a batch. */
   add(delivery: Delivery, later?: (send: () => void) => void): void {
     const { clock, scheduling } = this.#deps;
     if (delivery.untilMs !== Infinity) {
@@ -193,13 +257,13 @@ export class SinkQueue {
     else later(this.#sendHeld);
   }
 
-  /** Sends all events again, also those whose attempt has no answer yet. */
+  /** Marks all events for resending, including those whose attempt is still in flight. */
   resend(): void {
     for (const delivery of this.#open.all()) this.#setUnsent(delivery, true);
     this.#resendAtMs = 0;
   }
 
-  /** Ends all deliveries. Without an error, the sink was removed. */
+  /** Ends all deliveries. Without an error they count as delivered, because the sink was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
     this.#endTrouble();
@@ -260,7 +324,7 @@ export class SinkQueue {
     this.#clearConcern = undefined;
   }
 
-  /** Returns true if the failure is final. */
+  /** Handles a failed attempt. Returns true if the failure is permanent. */
   #fail(delivery: Delivery, thrown: unknown): boolean {
     const error = ClusterError.from(thrown, 'internal');
     if (isBadMessage(error)) {
@@ -271,7 +335,8 @@ export class SinkQueue {
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     if (!delivery.isLive) return false;
     this.#setUnsent(delivery, true);
-    // The tenant's rules have used up their quota of steps. If its clients went on, ever more events would share that quota, until none reached all its rules in time.
+    // The tenant's rules have used up their step quota. Pause its clients, or ever more events would share that quota,
+    // until none reached all its rules in time.
     if (isBusyRefusal(error)) {
       const { clock, scheduling } = this.#deps;
       this.#busyAtMs = clock.now();
@@ -303,13 +368,16 @@ export class SinkQueue {
     const { id, concerns } = this.#deps;
     const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
     const limitRemedy = silence.isAway ? undefined : findLimitRemedy(id, this.#lastError);
-    // A limit is the matter of the tenant. Other causes name the nodes and disks of the operator.
+    // Show the warning to the tenant only if a limit is the cause. Other remedies name the operator's nodes and disks.
     const tenant = limitRemedy === undefined ? undefined : findTenant(id.slice(id.indexOf(' ') + 1));
     const concern = { kind: 'stopped', subject: id, message, remedy: limitRemedy ?? silence.remedy } as const;
     this.#clearConcern = concerns.raise(tenant === undefined ? concern : { ...concern, tenant });
   }
 
-  /** An open warning follows the nodes of the sink also while no event waits. */
+  /**
+   * The tick of an empty queue. It keeps running only while a warning is raised, to update it with the state of the
+   * sink's nodes.
+   */
   #tickIdle(nowMs: number): void {
     this.#endSample();
     if (this.#clearConcern === undefined) {
@@ -353,7 +421,10 @@ export class SinkQueue {
     for (const delivery of late) this.#finish(delivery, error);
   }
 
-  /** Sends one window of unsent events. The walk stops when the window is full, because a stuck sink has tens of thousands. */
+  /**
+   * Resends one window of unsent events. The scan stops when the window is full, because a stuck sink has tens of
+   * thousands.
+   */
   #repeat(nowMs: number): void {
     const count = Math.min(this.#findSentMax(), this.#unsentCount);
     const due: Delivery[] = [];

@@ -12,7 +12,6 @@ import { leaveAll } from './backlogs.js';
 import type { OwnSinks } from './own-sinks.js';
 import type { LeftEvents } from './sinks-contract.js';
 
-/** What the receiver needs. */
 export interface SinkReceiverDeps {
   readonly self: string;
   readonly clock: Clock;
@@ -20,9 +19,15 @@ export interface SinkReceiverDeps {
   readonly own: Pick<OwnSinks, 'find'>;
 }
 
-/** The time for a batch of a backlog. It is below the sender's `attemptTimeoutMs`, so that the sender learns which events a slow sink has accepted. */
+/**
+ * Time limit for handling one batch of a backlog. It is below the sender's `attemptTimeoutMs`, so that the sender
+ * learns which events a slow sink has accepted.
+ */
 const batchAnswerMs = 2000;
-/** The events of a batch that a sink gets in one turn. A whole batch of 2,000 would block the event loop (decision 125). */
+/**
+ * Maximum number of a batch's events that a sink gets in one turn. A whole batch of 2,000 would block the event loop
+ * (decision 125).
+ */
 const sliceEventsMax = 500;
 const resolved = Promise.resolve();
 
@@ -32,16 +37,19 @@ const resolved = Promise.resolve();
  */
 export class SinkReceiver {
   readonly #deps: SinkReceiverDeps;
-  /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
+  /** The attempts of other nodes that wait for their tenant's time slice, by sink id and event id. */
   readonly #waitingAttempts = new Map<string, Promise<unknown>>();
-  /** The sinks that have not answered for all events of their last slice. */
+  /** Ids of the sinks whose handlers have not finished all events of their last slice. */
   readonly #sinksWithOpenSlice = new Set<string>();
 
   constructor(deps: SinkReceiverDeps) {
     this.#deps = deps;
   }
 
-  /** Receives an event from the sender of this node, which has already waited for the turn of its tenant. For `isOwn` see `SinkClaim.take`. */
+  /**
+   * Receives an event from this node's sender, which has already waited for the tenant's time slice. For `isOwn` see
+   * `SinkClaim.take`.
+   */
   receiveLocal(id: string, event: KeptEvent, isOwn: boolean): Promise<unknown> {
     // A handler may publish. In a microtask, it cannot reenter the publisher or the queue that is sending this event.
     return resolved.then(() => this.#runHandler(id, event, isOwn));
@@ -53,8 +61,9 @@ export class SinkReceiver {
   }
 
   /**
-   * Receives events from the leader of a backlog, and returns those that must be sent again. A sink that refuses an event also refuses the later ones of
-   * that turn, but may accept those of the next turn. To keep the order, a slice therefore begins only when the sink has all of the one before it.
+   * Receives events from the leader of a backlog, and returns those that must be resent. A sink that rejects an event
+   * also rejects the later ones of that turn, but may accept those of the next turn. To preserve the order, a slice
+   * therefore starts only when the sink has accepted the whole previous one.
    */
   async receiveBatch(id: string, events: readonly KeptEvent[]): Promise<LeftEvents> {
     const { clock } = this.#deps;
@@ -94,8 +103,9 @@ export class SinkReceiver {
   }
 
   /**
-   * An attempt can wait for the turn of its tenant until its call times out and the sender retries. The attempt keeps its place then, or later events
-   * would overtake it. The retry shares its result, so that retries do not make the queue of an overloaded tenant longer.
+   * Like `#schedule`, but merges a retry with an attempt that is still waiting for its tenant's time slice. That wait
+   * can outlast the call's timeout. The attempt keeps its place, or later events would overtake it. The retry shares
+   * its result, so that retries do not lengthen the queue of an overloaded tenant.
    */
   #scheduleOnce(id: string, event: KeptEvent): Promise<unknown> {
     if (findBusTenant(event.topic) === undefined) return this.#schedule(id, event);
@@ -106,7 +116,10 @@ export class SinkReceiver {
     return attempt;
   }
 
-  /** Runs the handler in the turn of the event's tenant, if it has one. Retries and refusals take CPU time too, so the tenant is charged for each attempt. */
+  /**
+   * Runs the handler in the time slice of the event's tenant, if it has one. Retries and rejections take CPU time too,
+   * so the tenant is charged for each attempt.
+   */
   #schedule(id: string, event: KeptEvent, onTurn?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
     const turn =
@@ -126,9 +139,10 @@ export class SinkReceiver {
   }
 }
 
-/** Turns the error `overloaded` into an ordinary answer, and throws any other one again. */
+/** Converts an `overloaded` error to its message, which is returned as a normal response. Rethrows any other error. */
 function overloadToText(error: unknown): string {
-  // The sender must see this detail, or it would open a backlog for a queue that is configured to refuse. A string cannot carry it.
+  // The sender must see this detail, or it would open a backlog for a queue that is configured to reject events. A
+  // string cannot carry it.
   if (readField(readField(error, 'details'), 'isBackpressure') === true) throw error;
   if (error instanceof ClusterError && error.code === 'overloaded') return withoutCode(error.message);
   throw error;

@@ -17,13 +17,15 @@ import { type Delivery, type Silence, SinkQueue, type SinkScheduling } from './s
 import type { SinkReceiver } from './sink-receiver.js';
 import type { LeftEvents, SinksClient } from './sinks-contract.js';
 
-/** What exists only after the feature `streams` has started, which depends on this one. Until then, events for streams and backlogs stay queued. */
+/**
+ * Access to streams and backlogs. It exists only after the feature `streams` has started, which depends on this one.
+ * Until then, their events stay queued.
+ */
 export interface StreamAccess {
   readonly streams: ServedStreams;
   readonly backlogs: Backlogs;
 }
 
-/** What the sender needs. */
 export interface SinkSenderDeps {
   readonly host: FeatureHost;
   readonly list: SinkList;
@@ -37,25 +39,27 @@ export interface SinkSenderDeps {
 }
 
 /**
- * The deadline of a call to another node. Several attempts fit into the deadline of a report, and each one chooses its node anew. The value dates from
- * commit 8085deb29, which records no measurement.
+ * Timeout of a call to another node. Several attempts fit into the deadline of a report, and each one chooses its node
+ * again.
  */
 const attemptTimeoutMs = 3000;
 const resolved = Promise.resolve();
 
 /**
- * The sending side. It has one `SinkQueue` for each sink, which decides _when_ an event is sent or retried. This class decides _where_ it goes, and does
- * so for each attempt, because a sink can move, get a backlog or be removed while an event waits:
+ * The sending side. It has one `SinkQueue` for each sink, which decides _when_ an event is sent or retried. This class
+ * decides _where_ it goes, and does so for each attempt, because a sink can move, get a backlog or be removed while an
+ * event waits:
  *
- * - A sink that is no longer listed needs nothing, so the attempt succeeds.
+ * - If the sink is no longer listed, the attempt succeeds.
  * - A stream gets an append.
- * - For a rule or bridge with a backlog, the event is appended to that.
- *   It waits while the backlog opens or closes, and a full one takes only outputs. The leader of the backlog later delivers it with `sendBatch`.
+ * - For a rule or bridge with a backlog, the event is appended to the backlog. It waits while the backlog opens or
+ *   closes, and a full backlog accepts only outputs. The backlog's leader later delivers it with `sendBatch`.
  * - Any other rule or bridge gets it through the `SinkReceiver` of one of its nodes, which may be this one.
  */
 export class SinkSender {
   readonly #deps: SinkSenderDeps;
   readonly #queues = new Map<string, SinkQueue>();
+  /** The last `overloaded` error of another node, reused for rejections with the same message. */
   #lastOverload: { readonly text: string; readonly error: ClusterError } | undefined;
 
   constructor(deps: SinkSenderDeps) {
@@ -67,7 +71,10 @@ export class SinkSender {
     return this.#queues.get(id) ?? this.#openQueue(id, sink);
   }
 
-  /** See `BacklogsDeps.deliver`. Each event goes to the node that a direct attempt would choose, so it follows the earlier events of its key there. */
+  /**
+   * Delivers a batch from a backlog, and resolves with the events that were not accepted. Each event goes to the node
+   * that a direct attempt would choose, so it follows the earlier events of its key there.
+   */
   async sendBatch(id: string, events: readonly BacklogEvent[]): Promise<LeftEvents> {
     const { list, client } = this.#deps;
     const sink = list.newest.get(id);
@@ -89,7 +96,7 @@ export class SinkSender {
     return { indexes: answers.flatMap(({ indexes }) => indexes), cause };
   }
 
-  /** Call it after each change of the list. Events for a removed sink count as delivered. */
+  /** Updates the queues. Call it after each change of the list. Events for a removed sink count as delivered. */
   followList(): void {
     const { list } = this.#deps;
     for (const [id, queue] of this.#queues) {
@@ -136,7 +143,7 @@ export class SinkSender {
     };
   }
 
-  /** See `SinkQueueDeps.send`. */
+  /** Implements `SinkQueueDeps.send`. */
   #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
     const { list, findStreamAccess, isBeatOn } = this.#deps;
     const sink = list.newest.get(id);
@@ -162,9 +169,11 @@ export class SinkSender {
       return answerWith(isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNode(node, id, event), answer);
     }
     const turns = tenantTurnsOf(host.environment.clock);
-    // The clients of a tenant are paused while many of its attempts are unanswered. Retries do not count, or one stuck sink would pause them all.
+    // The clients of a tenant are paused while many of its attempts are in flight. Retries do not count, or one stuck
+    // sink would pause them all.
     const onAnswer = isFirst ? turns.countRemote(tenant, 1) : undefined;
-    // The turn can be long in coming, so the promises are made inside it. One that waited would reach V8's old generation, and drag the objects of its attempt there.
+    // The tenant's time slice can be far off, so create the promises inside it. A promise that waited would reach V8's
+    // old generation, and drag the objects of its attempt there.
     turns.run(tenant, () => {
       turns.count(tenant, keptDeliveryWeight);
       const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
@@ -173,7 +182,10 @@ export class SinkSender {
     return true;
   }
 
-  /** The node whose instance of a rule or bridge gets an event; `undefined` if none runs it now. The strategy of its group on the bus chooses. */
+  /**
+   * Chooses the node whose instance of a rule or bridge gets an event, by the strategy of its group on the bus. Returns
+   * `undefined` if no node runs it now.
+   */
   #chooseNode(sink: GroupSink, topic: string, key: string | undefined): string | undefined {
     const { host, list, own } = this.#deps;
     const id = list.idOf(sink);
@@ -182,7 +194,8 @@ export class SinkSender {
     for (let except: ReadonlySet<string> | undefined; ;) {
       const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, except);
       if (node === undefined || node === host.name) return claim === undefined ? undefined : host.name;
-      // A member of the group must be listed. One without replication stores less safely, so it qualifies only if no node with replication is listed.
+      // The chosen member must have an entry in the list. A node without replication stores less safely, so it
+      // qualifies only if no node with replication is listed.
       const entry = list.findEntry(id, node);
       if (entry !== undefined && (entry.isPlain !== true || list.replicatedEntriesOf(id).length === 0)) return node;
       except = new Set(except).add(node);
@@ -194,13 +207,14 @@ export class SinkSender {
   }
 
   /**
-   * The rules of a tenant that has used up its quota refuse thousands of attempts at once, and the stack traces of a failed call cost ten times as much as
-   * the call. So the other node is asked to refuse with a string, and equal refusals share one error here.
+   * Like `#callNode`, but with cheap rejections. The rules of a tenant that has used up its quota reject thousands of
+   * attempts in a burst, and the stack traces of a failed call cost ten times as much as the call. So the other node
+   * rejects with a string, and equal rejections share one error here.
    */
   #callNodeForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
     const client = this.#deps.client();
     const send = () => client.take({ taker: id, event, readsBusy: true }, toCallOptions(node));
-    // The turn of the tenant may run in the context of an unrelated call, whose deadline must not apply.
+    // The tenant's time slice may run in the context of an unrelated call, whose deadline must not apply.
     return resolved.then(() => beginOutsideCalls(send)).then(this.#throwIfOverloaded);
   }
 
@@ -211,7 +225,7 @@ export class SinkSender {
   };
 }
 
-/** Returns false if no attempt has begun. */
+/** Passes the result of an attempt to the callbacks. Returns false if no attempt has started. */
 function answerWith(attempt: Promise<unknown> | undefined, { resolve, reject }: SinkAnswer): boolean {
   attempt?.then(resolve, reject);
   return attempt !== undefined;

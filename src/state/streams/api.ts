@@ -15,15 +15,19 @@ import type { Duration } from '../../config/units.js';
 export type { ConsumerOptions, StreamSettings } from './options.js';
 
 /**
- * Streams record events, so that programs can read past events and then follow new ones. All nodes that define the same name share one
- * stream. One node, the stream's leader, keeps the records; any node may append, read and consume.
+ * Streams record events, so that programs can read past events and then follow new ones. All nodes that define the same
+ * name share one stream. One node, the stream's leader, stores the records; any node may append, read and consume.
  */
 export interface Streams {
   /**
-   * Defines a stream, or joins the one that has this name. Resolves when its leader is known. A stream that exists takes what makes it keep more, such as a longer
-   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is down;
-   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no capacity for a new stream.
-   * Other `partitions` or `keyLevels` than the stream has are `invalid-options`. New partitions are `incompatible` while a member has an earlier release.
+   * Defines a stream, or joins the existing one with this name. Resolves when its leader is known. An existing stream
+   * adopts the settings that make it retain more, such as a longer retention or more topics or replicas. It keeps its
+   * other values, with a warning: only `update` changes those.
+   *
+   * Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the
+   * leader is needed and is down; with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap
+   * of the leader has no capacity for a new stream. `partitions` or `keyLevels` that differ from the existing stream
+   * are `invalid-options`. New partitions are `incompatible` while a member has an earlier release.
    */
   define(
     name: string,
@@ -34,18 +38,23 @@ export interface Streams {
     },
   ): Promise<EventStream>;
   /**
-   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its leader. Rejects
-   * with `not-found`. `copies` and `strict` keep their values if they are left out, and cannot change while a node has an earlier release (`incompatible`).
-   * `partitions` and `keyLevels` keep theirs too, and never change (`invalid-options`).
+   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a
+   * restart of its leader. Rejects with `not-found`. `copies` and `strict` keep their values if they are omitted, and
+   * cannot change while a node has an earlier release (`incompatible`). So do `partitions` and `keyLevels`, which can
+   * never change (`invalid-options`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
-  /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. With `wait`, it does so only after that time. */
+  /**
+   * Opens a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have
+   * it does not serve it within 5 seconds. With `wait`, it rejects only after that time.
+   */
   open(name: string, options?: StreamOpenOptions): Promise<EventStream>;
-  /** All streams that the cluster has, and where they live. */
+  /** Lists all streams of the cluster, and the nodes that store them. */
   list(): Promise<readonly StreamInfo[]>;
   /**
-   * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a restart, and is published at once if
-   * its time has passed by then. Rejects with `unavailable` on a node without a data directory, and with `disk-full` when there is no free space.
+   * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a
+   * restart, and is published immediately if its time has passed by then. Rejects with `unavailable` on a node without
+   * a data directory, and with `disk-full` when there is no free space.
    */
   publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
   /** Deletes a stream with its records and its consumers, on its leader. Programs that still use it get `not-found`. */
@@ -64,17 +73,20 @@ export interface StreamDefinition extends Partial<Resolved<typeof streamFields>>
 /** A stream that another one collects. */
 export interface StreamSource extends Resolved<typeof sourceFields> {}
 
-/** Limits of a stream. The oldest records go first; without any limit the stream grows until the disk is nearly full. */
+/**
+ * Limits of a stream. The oldest records are deleted first; without any limit the stream grows until the disk is nearly
+ * full.
+ */
 export interface StreamRetention extends Resolved<typeof retentionFields> {}
 
-/** One stream, as any node uses it. */
+/** The handle of a stream, which works on any node. */
 export interface EventStream {
   readonly name: string;
-  /** Stores a value. Resolves when it is as safe as the stream's `sync` says. */
+  /** Appends a value. Resolves when it is as durable as the stream's `sync` setting requires. */
   append(value: unknown, options?: AppendOptions): Promise<AppendReceipt>;
-  /** Reads the past and then what comes, without a gap or a repetition between both. */
+  /** Reads past events and then follows new ones, without a gap or a duplicate in between. */
   read(options?: ReadOptions): StreamReading;
-  /** The consumer of this name, which keeps its position on the stream's leader. */
+  /** Returns the consumer with this name, whose position is stored on the stream's leader. */
   consumer(name: string, options?: ConsumerOptions): StreamConsumer;
   info(): Promise<StreamInfo>;
 }
@@ -83,7 +95,10 @@ export interface EventStream {
 export interface AppendOptions {
   /** The topic of the record, which readers see and can select by. @defaultValue `/stream/` and the stream's name */
   readonly topic?: string;
-  /** Names the record. If the stream stored this id before, it stores nothing, and the receipt is that of the first time. */
+  /**
+   * An id for deduplication. If the stream has stored this id before, it stores nothing and returns the original
+   * receipt.
+   */
   readonly id?: string;
   /**
    * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other unseen. 0: the topic must
@@ -92,19 +107,26 @@ export interface AppendOptions {
   readonly expect?: number;
   /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Events with the same key are consumed in order, and share a partition. In a stream with partitions it excludes `expect`. @defaultValue the topic */
+  /**
+   * Events with the same key are consumed in order, and share a partition. In a stream with partitions it cannot be
+   * combined with `expect`.
+   * @defaultValue the topic
+   */
   readonly key?: string;
 }
 
-/** What `append` stored. */
+/** The result of `append`. */
 export interface AppendReceipt {
   /** Grows by one with each record of the stream, from 1. */
   readonly sequence: number;
-  /** True when the stream had a record of this id already. */
+  /** True if the stream already had a record with this id. */
   readonly repeated: boolean;
-  /** In a stream with partitions: the one that has the record. `sequence` counts there. */
+  /** In a stream with partitions: the partition that has the record. `sequence` is relative to it. */
   readonly partition?: number;
-  /** For a replicated stream: the nodes that have the record. 1 if the leader sees no other node with a data directory. */
+  /**
+   * For a replicated stream: the number of nodes that have the record. 1 if the leader sees no other node with a data
+   * directory.
+   */
   readonly copies?: number;
 }
 
@@ -130,7 +152,7 @@ export interface ReadOptions {
 export interface StreamEvent<T = unknown> extends BusEvent<T> {
   /** The position of the record in its stream. */
   readonly sequence: number;
-  /** In a stream with partitions: the one that has the record. `sequence` counts there. */
+  /** In a stream with partitions: the partition that has the record. `sequence` is relative to it. */
   readonly partition?: number;
   /** When the event was recorded, in milliseconds since 1970. */
   readonly timeMs: number;
@@ -142,15 +164,19 @@ export interface StreamEvent<T = unknown> extends BusEvent<T> {
 
 /** Records that a reader will not get. */
 export interface StreamGap {
-  /** First sequence that is missing, and the first after it. Both are equal when events were missed before they had a sequence. */
+  /**
+   * `from` is the first missing sequence, and `to` the first one after the gap. Both are equal if events were missed
+   * before they had a sequence.
+   */
   readonly from: number;
   readonly to: number;
   /**
-   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the leader was down, or too slow, while events
-   * were published. `merged`: the reader continues where it has read the other half of a partition, and these sequences have other records now.
+   * `removed`: retention deleted the records. `damaged`: they are corrupt on disk. `not-recorded`: the leader was down,
+   * or too slow, while events were published. `merged`: the reader resumes from a position that it reached on the other
+   * side of a network partition, and these sequences have other records now.
    */
   readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
-  /** In a stream with partitions: the one that lacks the records. */
+  /** In a stream with partitions: the partition in which the records are missing. */
   readonly partition?: number;
   /** For `not-recorded`: the time in which events may be missing. It can begin earlier than the real gap. */
   readonly sinceMs?: number;
@@ -158,8 +184,8 @@ export interface StreamGap {
 }
 
 /**
- * Events with backpressure from the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
- * `unavailable` when the stream's leader is down.
+ * The events of a `read`, with backpressure from the reader. Each `for await` and each subscription starts a new read
+ * at `from`. Ends with `unavailable` when the stream's leader is down.
  */
 export interface StreamReading extends AsyncIterable<StreamEvent> {
   toObservable(): Observable<StreamEvent>;
@@ -171,8 +197,9 @@ export interface StreamReading extends AsyncIterable<StreamEvent> {
 export interface StreamConsumer extends AsyncIterable<Delivery> {
   readonly name: string;
   /**
-   * Calls `handle` for each event. The event is acknowledged when it returns or its promise resolves, and delivered again, after a growing
-   * pause, when it fails. Returns a function that stops, and resolves when the handlers are done.
+   * Calls `handle` for each event. The event is acknowledged when the handler returns or its promise resolves. If it
+   * fails, the event is redelivered with backoff. Returns a function that stops consuming, and resolves when the
+   * running handlers are done.
    */
   handle(handle: (event: HandledEvent) => unknown, options?: HandleOptions): () => Promise<void>;
   /** Acknowledges everything up to this sequence, this one included. */
@@ -201,26 +228,35 @@ export interface HandledEvent extends StreamEvent {
   readonly attempt?: number;
 }
 
-/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */
+/**
+ * An event delivered to a consumer. It must be settled once, by `done`, `later` or `never`; otherwise it is redelivered
+ * after `ackWait`.
+ */
 export interface Delivery extends StreamEvent {
   /** 1 for the first delivery. */
   readonly attempt: number;
   /** Acknowledges the event. Resolves when the stream's leader has stored that. */
   done(): Promise<void>;
-  /** Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the pauses of the consumer apply. */
+  /**
+   * Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the consumer's
+   * backoff applies.
+   */
   later(delay?: Duration | number): Promise<void>;
-  /** Gives up: the event goes to the dead-letter stream. */
+  /** Rejects the event permanently: it goes to the dead-letter stream. */
   never(reason?: string): Promise<void>;
-  /** Starts `ackWait` again. */
+  /** Restarts the `ackWait` timer. */
   stillWorking(): void;
 }
 
 /** The state of a stream. */
 export interface StreamInfo {
   readonly name: string;
-  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the leader is down. */
+  /**
+   * The id of the stream's records. It changes if the stream is removed and defined again. `undefined` while the leader
+   * is down.
+   */
   readonly id?: string;
-  /** The leader: the node that takes the new records. */
+  /** The leader: the node that accepts new records. */
   readonly home: string;
   /** The second node of a replicated stream, while it has every confirmed record. */
   readonly copy?: string;
@@ -238,25 +274,25 @@ export interface StreamInfo {
    * leader of the first partition, or of one that is not available.
    */
   readonly partitions?: readonly StreamInfo[];
-  /** At an edge: how far the hub has the records. */
+  /** At an edge: the progress of the transfer to the hub. */
   readonly upstream?: readonly UpstreamInfo[];
   /** The sources in this cluster or at the hub that are not collected until a person acts. Not set when there is none. */
   readonly stoppedSources?: readonly { readonly source: string; readonly reason: string }[];
 }
 
-/** The way of a stream from an edge to its hub. */
+/** The state of a stream's transfer from an edge to its hub. */
 export interface UpstreamInfo {
   /** The stream of the hub; `undefined` while the hub has not said whether it collects this one. */
   readonly target: string | undefined;
   /** Every record before this sequence is stored at the hub. */
   readonly position: number;
-  /** Records that are not, as far as this edge knows. */
+  /** Number of records that the hub has not stored, as far as this edge knows. */
   readonly waiting: number;
-  /** About how many bytes they take on the disk. */
+  /** Approximate size of the waiting records on disk. */
   readonly waitingBytes: number;
-  /** Age of the oldest of them; 0 when there is none. */
+  /** Age of the oldest waiting record; 0 when there is none. */
   readonly oldestMs: number;
-  /** Since when the hub could not be asked, by the wall clock; `undefined` while it is connected. */
+  /** Since when the hub has been unreachable, by the wall clock; `undefined` while it is connected. */
   readonly unknownSinceMs: number | undefined;
   /** Why nothing is sent until a person acts. Not set while the transfer works, or only waits for the hub. */
   readonly stopped?: string;
@@ -274,7 +310,7 @@ export interface ConsumerInfo {
   readonly oldestMs: number;
   readonly redelivered: number;
   readonly deadLettered: number;
-  /** Programs that take events now. */
+  /** Number of programs that are consuming events now. */
   readonly members: number;
 }
 

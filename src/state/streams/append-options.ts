@@ -8,7 +8,9 @@ import type { AppendOptions } from './api.js';
 
 const optionNames: ReadonlySet<string> = new Set<keyof AppendOptions>(['topic', 'id', 'expect', 'headers', 'key']);
 
-/** Refuses what could be stored but not read again. Throws `invalid-options` or `invalid-topic`. */
+/**
+ * Rejects options with which a record could be stored but not read back. Throws `invalid-options` or `invalid-topic`.
+ */
 export function checkAppendOptions(options: AppendOptions): void {
   checkOptionNames(options, optionNames, 'append');
   const { topic, id, key, expect, headers } = options;

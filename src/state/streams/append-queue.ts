@@ -8,15 +8,15 @@ import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
 import type { AppendResult, AppendWishes, NewRecord } from './stream-host.js';
 
-/** Records and bytes of one call to another node. */
+/** Maximum number of records in one call to the leader. `bytesMax` limits their total size. */
 const recordsMax = 4096;
 const bytesMax = 1024 * 1024;
-/** Records that may wait for the leader. */
+/** Maximum number of queued records. Further appends fail with `overloaded`. */
 const waitingMax = 65_536;
-/** How long records wait for a new leader, and the pause between two tries. */
+/** How long a batch is retried while the stream gets a new leader. */
 const takeOverMs = 20_000;
 const retryMs = 50;
-/** How often a call that gets no answer looks whether the stream has another leader. */
+/** Interval at which a call in flight checks whether the stream has a new leader. */
 const lookMs = 250;
 
 interface Waiting {
@@ -27,42 +27,58 @@ interface Waiting {
   readonly readsReceipt: boolean;
 }
 
-/** Records that are sent together. */
+/** A batch of records, and the state of the attempts to append it. */
 interface Tries extends AppendWishes {
   readonly records: readonly NewRecord[];
-  /** The error of an earlier try that may have stored them. */
+  /** The error of an earlier attempt with an unknown outcome, which may have stored the records. */
   unknown?: ClusterError;
 }
 
-/** Stores one batch, with as many attempts as it takes. Each `attempt` is one call to the leader of that moment. */
+/** Stores one batch, with as many attempts as it takes. Each `attempt` is one call to the current leader. */
 export type StoreBatch = (
   records: readonly NewRecord[],
   attempt: () => Promise<readonly AppendResult[]>,
 ) => Promise<readonly AppendResult[]>;
 
 interface QueueOptions {
-  /** The writer sends failed records again, in order. The queue still follows a failover, which the writer then does not see. */
+  /**
+   * True if the writer itself resends failed records, in order. The queue still retries through a failover, which the
+   * writer then does not see.
+   */
   readonly writerRetries?: boolean;
-  /** Gets every record, and replaces the retries of the queue. The writer MUST then limit the records that wait. */
+  /**
+   * A custom retry policy that gets every record, and replaces the queue's own retries. The writer MUST then limit the
+   * number of waiting records.
+   */
   readonly store?: StoreBatch;
 }
 
 /**
- * Sends records to the leader of a stream in the order in which they were appended. While one call is on its way, the next records are collected for
- * the one after it.
+ * Sends records to the leader of a stream in the order in which they were appended. At most one call is in flight, and
+ * the records that arrive meanwhile form the next batch. For an unreplicated stream on this node, records normally
+ * bypass the queue.
+ *
+ * During the failover of a replicated stream, a batch is retried for up to `takeOverMs`. If an attempt may have stored
+ * the batch, it is retried only if all records have ids, by which the leader drops duplicates.
  */
 export class AppendQueue {
   readonly #stream: string;
   readonly #parts: NodeStreamParts;
   readonly #writerRetries: boolean;
   readonly #store: StoreBatch | undefined;
-  /** Found out by the first record, and again after each failure, because the stream may have got followers. */
+  /**
+   * Whether the stream is replicated. It is determined for the first record, and again after each failure, because the
+   * stream may have gained followers.
+   */
   #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
   #isSending = false;
-  /** The call that is on its way to another node. */
+  /** The call in flight to the leader of a replicated stream on another node. */
   #asked: { readonly leader: string; readonly reject: (error: ClusterError) => void } | undefined;
-  /** The looks go on until one finds no call, so a busy stream sets no timer for each. */
+  /**
+   * Cancels the timer that checks for a new leader. The timer runs until it finds no call in flight, so a busy stream
+   * does not set one for each call.
+   */
   #cancelLooks: CancelTimer | undefined;
 
   constructor(
@@ -84,8 +100,9 @@ export class AppendQueue {
   }
 
   /**
-   * Like `append`, without a receipt, and without a promise for a record that waits for its batch. With `isOnBeat`, the record has waited for a beat, and may wait for the
-   * records that other nodes send on it.
+   * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. `isOnBeat` means
+   * that the record was batched by `Beat`, so the leader may also wait for the batches that other nodes send on the
+   * same beat.
    */
   add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: SinkAnswer): void {
     const appended = this.#appendAlone(record);
@@ -93,7 +110,10 @@ export class AppendQueue {
     else appended.then(resolve, reject);
   }
 
-  /** Returns `undefined` if the record must wait for a batch. */
+  /**
+   * Appends a record directly if the stream is local and unreplicated, or rejects it if the queue is full. Returns
+   * `undefined` if the record must be queued.
+   */
   #appendAlone(record: NewRecord): Promise<AppendReceipt> | undefined {
     if (this.#store !== undefined) return undefined;
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
@@ -115,7 +135,7 @@ export class AppendQueue {
 
   async #send(): Promise<void> {
     this.#isSending = true;
-    // Records of the same turn go together.
+    // Wait for a microtask, so that the records of the same turn share a batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#take();
@@ -133,7 +153,8 @@ export class AppendQueue {
         });
       } catch (error) {
         for (const { reject } of batch) reject(errorOfAll(tries, error));
-        // The others would wait as long, and fail in the same way. Or they would overtake the records that the writer sends again.
+        // Fail the queued records too. They would wait just as long and fail in the same way, or overtake the records
+        // that the writer resends.
         const failsAll = isUnsent(error) || (this.#writerRetries && isTransient(error));
         if (failsAll) for (const { reject } of this.#waiting.splice(0)) reject(error);
       }
@@ -144,7 +165,7 @@ export class AppendQueue {
   readonly #isRetried = (error: unknown): boolean =>
     this.#writerRetries ? isTransient(error) : this.#hasCopies === true && isFailover(error);
 
-  /** While a replicated stream changes its leader, records are sent again if that cannot store them twice. */
+  /** Sends a batch. While a replicated stream changes its leader, it is resent if that cannot store records twice. */
   #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
     const { clock, hasCopies } = this.#parts;
     const onRetry = (error: unknown): void => {
@@ -190,7 +211,10 @@ export class AppendQueue {
     return leader === undefined || leader === self ? results : this.#unlessDeposed(leader, results);
   }
 
-  /** A silent leader may be replaced while its link stays. All later records would wait for the deadline of this call. */
+  /**
+   * Rejects early if the leader stops responding and is replaced while its link stays open. Otherwise all later records
+   * would wait for the deadline of this call.
+   */
   #unlessDeposed<T>(leader: string, answer: Promise<T>): Promise<T> {
     this.#cancelLooks ??= onGrid(this.#parts.clock, lookMs, () => this.#look());
     return new Promise((resolve, reject) => {
@@ -223,7 +247,10 @@ export class AppendQueue {
   }
 }
 
-/** The last error speaks only for the last try. */
+/**
+ * Returns the error for all attempts together. The last error alone could claim that nothing was stored, although an
+ * earlier attempt may have succeeded.
+ */
 function errorOfAll({ unknown }: Tries, last: unknown): unknown {
   if (unknown === undefined) return last;
   return isUnsent(last) ? unknown : begun(ClusterError.from(last, 'internal'));
@@ -237,7 +264,10 @@ function isUnsent(error: unknown): boolean {
   return classifyAppend(error) === 'not-executed';
 }
 
-/** Only the code counts, because a node that is not the leader refuses inside its handler. `overloaded` is backpressure for the writer. */
+/**
+ * Classifies an error by its code alone, because a node that is not the leader rejects from inside its handler.
+ * `overloaded` is final here, because it is backpressure for the writer.
+ */
 function classifyAppend(error: unknown): FailureClass {
   const code = readField(error, 'code');
   return isFailover(error) || code === 'deadline-exceeded' ? classifyFailure({ code }) : 'final';

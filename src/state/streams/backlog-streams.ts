@@ -8,7 +8,7 @@ import type { LocalStreams } from './local-streams.js';
 import type { LocalStreamsParts } from './stream-context.js';
 import type { StreamHost } from './stream-host.js';
 
-/** What backlogs use of `NodeStreams`. */
+/** The part of `NodeStreams` that backlogs use. */
 export interface BacklogHost extends Pick<Streams, 'define' | 'open' | 'remove'> {
   readonly local: LocalStreams | undefined;
   readonly parts: Pick<LocalStreamsParts, 'usualCopies' | 'logger'>;
@@ -16,15 +16,18 @@ export interface BacklogHost extends Pick<Streams, 'define' | 'open' | 'remove'>
   hostOf(name: string): StreamHost;
 }
 
-/** Its position is that of the sink. */
+/** Name of the internal consumer whose position marks how far the sink has accepted the backlog. */
 const backlogConsumer = '$backlog';
 
-/** From this size on, reports are held back. The stream takes as much again of the outputs of rules. */
+/**
+ * Size at which a backlog is full and accepts no more reports. The stream's own limit is twice as large, which leaves
+ * room for the outputs of rules.
+ */
 const backlogBytesMax = 1024 * 1024 * 1024;
-/** What a batch may take of the heap for each event that was asked for. */
+/** Heap budget of a batch for each requested event. */
 const eventBytes = 1024;
 
-/** The streams that keep the backlogs of rules and bridges. */
+/** Implements the streams that store the backlogs of rules and bridges. */
 export function createBacklogStreams(streams: BacklogHost, append: BacklogStreams['append']): BacklogStreams {
   const { local } = streams;
   const { usualCopies } = streams.parts;
@@ -35,7 +38,7 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
     listWaiting: () => (local?.names() ?? []).filter((name) => backlogToSinkId(name) && hasRecords(streams, name)),
     define: async (stream) => {
       if (usualCopies?.() === undefined) throw new ClusterError('unavailable', 'a backlog would have no replicas');
-      // An operator may have changed its size.
+      // Do not redefine an existing stream, because an operator may have changed its size.
       if (streams.definitionOf(stream) !== undefined) return;
       const retention = { bytes: 2 * backlogBytesMax, untilAcknowledged: true };
       await streams.define(stream, { retention, whenFull: 'refuse' });
@@ -50,7 +53,7 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
   };
 }
 
-/** The first record of a backlog that its sink may lack. */
+/** Returns the sequence of the first record of a backlog that its sink may not have yet. */
 export function findBacklogPosition(hosted: HostedStream): number {
   return hosted.findPosition(backlogConsumer) ?? hosted.leader.log.first;
 }

@@ -3,8 +3,8 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { EventStream, Streams } from './api.js';
 
 /**
- * The streams as the program gets them. What it stores has the current context, and never the `meta` of headers that it forwards. Built-in modules
- * store their headers as they are.
+ * Wraps `Streams` for use by programs. Appended and scheduled events get the current context, and never the `meta` of
+ * forwarded headers. Built-in modules use the unwrapped API, which stores headers unchanged.
  */
 export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
   return host.keep('streams of the program', (): Streams => {

@@ -16,27 +16,29 @@ import {
   sortKeys,
 } from './scheduler.js';
 
-/** The role of the events that wait for their time. It has one slot, so that they keep their order. */
+/** The placement role that stores scheduled events. It has one slot, so that they keep their order. */
 export const laterRole = '$later';
 
-/** What a `CopiedScheduler` needs. */
 export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
   readonly placement: Placement;
   readonly sinks: Pick<Sinks, 'keepOutput'>;
-  /** Unique for this life of the node. */
+  /** An id that is unique for each start of the node. */
   readonly life: string;
 }
 
-/** Longer than a takeover. */
+/** Timeout for storing an event. It is longer than a failover. */
 const scheduleMs = 15_000;
 const retryMs = 100;
 
-/** With replication: keeps the events of `publishAt` as strict keys. An event stays until the sinks of its topic have it. */
+/**
+ * Implements `publishAt` with replication, by storing each event as a key of a strict placement role. The key is
+ * deleted only when the sinks of its topic have the event.
+ */
 export class CopiedScheduler {
   readonly #parts: CopiedSchedulerParts;
   readonly #alarm: Alarm;
   #role: PlacedRole | undefined;
-  /** Empty unless this node is the owner. */
+  /** The keys of the scheduled events, by due time. Empty unless this node owns the slot. */
   #waiting = new TimerQueue<string>();
   #lastNumber = 0;
 
@@ -45,7 +47,7 @@ export class CopiedScheduler {
     this.#alarm = new Alarm(parts.clock, () => this.#publishDue());
   }
 
-  /** Takes part in the role. A cluster that never calls `publishAt` does not have it. */
+  /** Joins the placement role. A cluster that never calls `publishAt` does not have the role. */
   join(): void {
     this.#role ??= this.#parts.placement.join({
       name: laterRole,

@@ -8,14 +8,19 @@ import type { NodeStreams } from './node-streams.js';
 
 interface Declared {
   readonly define: () => Promise<unknown>;
+  /** The recreation in progress, if any. */
   making?: Promise<void> | undefined;
+  /** Why the last recreation failed. */
   fault?: string | undefined;
 }
 
-/** The directory tells nobody when it forgets a stream. */
+/**
+ * Interval of the check for removed streams. Polling is needed, because the directory does not notify when it drops a
+ * stream.
+ */
 const lookMs = 1000;
 
-/** Makes the streams of running resources again when somebody has removed them. */
+/** Recreates the stream of a running resource after somebody has removed it. */
 export class DeclaredStreams {
   readonly #host: FeatureHost;
   readonly #streams: NodeStreams;

@@ -7,19 +7,22 @@ import type { StreamDefinition, StreamRetention } from './api.js';
 import { partitionOf, resolveKeeping, syncOf } from './keeping.js';
 import { streamFields, streamName, type StreamSettings } from './options.js';
 
-/** Throws `invalid-options` unless a text may name a stream or a consumer. */
+/** Throws `invalid-options` unless `name` is a valid name of a stream or a consumer. */
 export function checkStreamName(what: string, name: unknown): void {
   if (typeof name !== 'string' || !streamName.pattern.test(name)) {
     throw optionError(what, `give ${streamName.expected}`, name);
   }
 }
 
-/** Checks a definition and returns it in one order and without defaults, so that equal definitions have equal texts. */
+/**
+ * Validates a definition and normalizes it, with a fixed order and without defaults, so that equal definitions
+ * serialize identically.
+ */
 export function checkDefinition(given: StreamSettings): StreamDefinition {
   return resolveKeeping(readDefinition(given), { usual: undefined });
 }
 
-/** Like `checkDefinition`, but `copies` and `strict` stay as they are given. */
+/** Like `checkDefinition`, but leaves `copies` and `strict` as they are given. */
 export function readDefinition(given: StreamSettings): StreamDefinition {
   const checked = read(streamFields, given, { of: 'a stream' });
   const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels } = checked;
@@ -37,7 +40,10 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
   };
 }
 
-/** Throws `invalid-options` for what a partitioned stream cannot have. With `keyAfter`, each partition collects all records, and its reader selects. */
+/**
+ * Throws `invalid-options` if a partitioned stream has sources. They are allowed with `keyAfter`, where each partition
+ * collects all records and its reader filters them.
+ */
 export function checkPartitioned({ sources = [] }: StreamDefinition, keyAfter?: readonly string[]): void {
   if (sources.length > 0 && keyAfter === undefined) {
     throw new ClusterError('invalid-options', 'sources: a stream with partitions has only topics');
@@ -50,7 +56,10 @@ export function checkGroupName(name: string): void {
   throw optionError('the name of a stream with partitions', 'give at most 92 characters', name);
 }
 
-/** Throws `invalid-options` if a definition asks for other partitions than a stream has. `known` is one of them. */
+/**
+ * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `known` is one of its
+ * partitions.
+ */
 export function checkSameKey(stream: string, known: Partition | undefined, given: StreamDefinition): void {
   const there = { partitions: known?.count, keyLevels: known?.keyLevels };
   for (const name of ['partitions', 'keyLevels'] as const) {
@@ -60,7 +69,7 @@ export function checkSameKey(stream: string, known: Partition | undefined, given
   }
 }
 
-/** The limits of one log. A partition has its part of those of the whole stream. */
+/** Returns the retention limits of one log. A partition gets an equal share of the stream's limits. */
 export function retentionOf(definition: StreamDefinition): Partial<StreamRetention> {
   const { retention = {} } = definition;
   const count = partitionOf(definition)?.count;
@@ -75,12 +84,15 @@ function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefiniti
   return { ...(copies !== undefined && { copies }), ...(strict !== undefined && { strict }) };
 }
 
-/** The name of the log with the repairs of a stream. It is as long as that of the stream's own log, so that it fits too. */
+/**
+ * Returns the name of a stream's repair log. It has the same length as the name of the stream's own log, so it fits the
+ * same limit.
+ */
 export function repairsLogName(stream: string): string {
   return `repair/${stream}`;
 }
 
-/** The name of the log that keeps a stream. */
+/** Returns the name of the log that stores a stream. */
 export function logName(stream: string): string {
   return `stream/${stream}`;
 }
@@ -97,15 +109,17 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
   }
 }
 
-/** Size of the files of a stream that keeps only the newest records of each topic, or those that are not acknowledged. */
+/** File size of a stream that retains only the newest records of each topic, or only unacknowledged ones. */
 export const cleanedFileBytes = 0x40_0000;
 
-/** The options of the log that keeps a stream. `hasReplication`: the node has the option `copies`. */
+/**
+ * Returns the options of the log that stores a stream. `hasReplication` is true if the node has the option `copies`.
+ */
 export function toLogOptions(definition: StreamDefinition, hasReplication: boolean): LogOptions {
   const { whenFull = 'drop-oldest', strict = false } = definition;
   const retention = retentionOf(definition);
   const { ageMs } = retention;
-  // A stream that refuses checks these limits itself.
+  // With `whenFull: refuse`, the stream enforces these limits itself.
   const { bytes, events } = whenFull === 'refuse' ? {} : retention;
   const fileBytes = findFileBytes(retention);
   return {
@@ -115,20 +129,23 @@ export function toLogOptions(definition: StreamDefinition, hasReplication: boole
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
-      // Such a stream deletes only what its retention names.
+      // A strict stream, or one on a node with replication, deletes only what its retention specifies.
       whenFull: strict || hasReplication ? 'refuse' : whenFull,
     },
   };
 }
 
-/** The file that is being written is neither deleted nor cleaned, so it must be a small part of the stream. */
+/**
+ * Returns the size of the log's files. The active file is neither deleted nor compacted, so it must be a small part of
+ * the stream.
+ */
 function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<StreamRetention>): number | undefined {
   const fileBytesMax = untilAcknowledged === true ? cleanedFileBytes : 0x400_0000;
   if (bytes !== undefined) return Math.min(fileBytesMax, Math.max(0x4000, Math.floor(bytes / 8)));
   return eventsPerTopic === undefined && untilAcknowledged !== true ? undefined : cleanedFileBytes;
 }
 
-/** A value as a message shows it. */
+/** Formats a value for an error message, or for a comparison. */
 export function textOf(value: unknown): string {
   if (value === undefined) return 'not set';
   // Earlier versions have stored `topics: null` for a source with all topics.

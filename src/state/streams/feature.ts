@@ -23,7 +23,7 @@ export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = def
       async (): Promise<Streams> => (await host.use(streams)).streams,
       ['define', 'update', 'open', 'list', 'publishAt', 'remove'],
     ),
-  // Streams that live here must record again as soon as the node is back.
+  // Start eagerly, because the streams stored on this node must resume recording as soon as it is back.
   onJoined: async (host) => {
     if (host.storage !== undefined) await host.use(streams);
   },

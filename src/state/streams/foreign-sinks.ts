@@ -9,8 +9,9 @@ import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 const lookMs = 1000;
 
 /**
- * Lists the streams of leaders without replication as sinks, because such a leader lists nothing itself. So they miss no acknowledged report
- * while replication is turned on node by node. A leader of an earlier release is left out: it would store each report twice.
+ * Registers streams as sinks on behalf of leaders without replication, which register nothing themselves. These streams
+ * then miss no acknowledged report while replication is turned on node by node. Leaders of older releases are skipped,
+ * because they would store each report twice.
  */
 export class ForeignSinks {
   readonly #directory: StreamDirectory;
@@ -18,13 +19,16 @@ export class ForeignSinks {
   readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
   readonly #forgetRemoved: (name: string) => Promise<void>;
-  /** The streams whose leaders are being asked. */
+  /** The streams for which a query to the leader is in flight. */
   readonly #asked = new Set<string>();
-  /** The streams whose leaders were seen without them. */
+  /** The unreplicated streams whose leader was seen running without them. */
   readonly #missing = new Set<string>();
   readonly #logger: Logger;
 
-  /** `forgetRemoved` asks the leader of a stream, and never rejects. */
+  /**
+   * `forgetRemoved` queries the leader of a stream, and drops the stream from the directory if it was removed. It never
+   * rejects.
+   */
   constructor(
     directory: StreamDirectory,
     sinks: Sinks,
@@ -38,7 +42,7 @@ export class ForeignSinks {
     this.#unlisten = [
       directory.listen((name) => this.#look(name)),
       directory.listenToNodes(() => this.#lookAtAll()),
-      // The directory tells nobody when it forgets a replicated stream.
+      // Poll, because the directory does not notify when it drops a replicated stream.
       onGrid(clock, lookMs, () => {
         for (const name of this.#claims.keys()) this.#look(name);
       }),
@@ -54,11 +58,14 @@ export class ForeignSinks {
     for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
   }
 
-  /** A leader that is back without its stream may have crashed in the middle of a removal. */
+  /**
+   * Checks with a running leader whether its absent stream was removed. The leader may have crashed in the middle of a
+   * removal.
+   */
   #askLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
     if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
     this.#asked.add(name);
-    // A replicated stream is gone only if somebody has removed it.
+    // Warn only about an unreplicated stream. A replicated one is gone only if somebody has removed it.
     if (term === undefined) this.#missing.add(name);
     void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
   }
@@ -66,7 +73,7 @@ export class ForeignSinks {
   #look(name: string): void {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
-    // A stream counts also while its leader is away.
+    // A stream stays a sink while its leader is offline.
     if (place?.present === false) return known && this.#askLeader(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =

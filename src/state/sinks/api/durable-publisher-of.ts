@@ -4,10 +4,15 @@ import { perNode } from '../../../host/host-of.js';
 import type { Sinks } from '../api.js';
 import { NodeSinks } from '../node-sinks.js';
 
-/** The sinks of a node. They exist before it starts, and withhold until it knows them. Without the option `copies` they only take claims. */
+/**
+ * Returns the `NodeSinks` of a node. The object exists before the node starts, and withholds acknowledgements until it
+ * has loaded the list of sinks. Without replication (the option `copies`), it only accepts claims.
+ */
 export const nodeSinksOf = perNode('takers', (host) => new NodeSinks(host));
 
-/** `undefined` without the option `copies`: nothing is kept then beyond what the bus confirms. */
+/**
+ * Returns `undefined` without replication (the option `copies`), in which case only the guarantees of the bus apply.
+ */
 export function durablePublisherOf(node: Pick<HostNode, 'parts'>): Sinks | undefined {
   return copiesOptionOf(node) === undefined ? undefined : nodeSinksOf(node);
 }

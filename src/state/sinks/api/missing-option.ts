@@ -19,8 +19,9 @@ const refusalOf = perNode('refusal of clients', (host) => ({
 }));
 
 /**
- * Notes that a new node lacks the option `copies` of its cluster. The note is stored, because the others may be away at its next start.
- * An older member gets none, so the option can still be turned on or off node by node.
+ * Detects a new node that joins a cluster with replication but has no option `copies`, and makes it refuse clients. The
+ * result is persisted, because the other nodes may be offline at its next start. Existing members are exempt, so that
+ * the option can still be turned on or off node by node.
  */
 export function noteMissingCopies(host: FeatureHost): void {
   const { links, membership } = host.clusterParts;
@@ -40,7 +41,8 @@ export function noteMissingCopies(host: FeatureHost): void {
       if (refusal.listeners.size > 0) host.environment.logger.error(refusalText);
       refusal.listeners.tell(refusalText);
     } else if (beforeEpoch === Infinity && links.links().some(({ peer }) => peer.role === 'peer')) {
-      // From now on, a node that has started after this one is turning the option on.
+      // This node has joined a cluster without replication. From now on, a peer with replication that started after it
+      // is part of a rolling change, and does not count.
       beforeEpoch = membership.self.epoch;
       setMark(host, 'alone', false);
     }
@@ -49,19 +51,25 @@ export function noteMissingCopies(host: FeatureHost): void {
   host.stopAsked.listen(links.listen(look));
 }
 
-/** Throws `invalid-options` if an acknowledgement of this node would promise less than one of the cluster that it has joined. */
+/**
+ * Throws `invalid-options` if this node's acknowledgements would guarantee less than those of the cluster that it has
+ * joined.
+ */
 export function checkMayAcknowledge(node: Pick<HostNode, 'parts'>): void {
   if (copiesOptionOf(node) !== undefined) return;
   watchLateJoin(node);
   if (refusalOf(node).isRefused) throw new ClusterError('invalid-options', refusalText);
 }
 
-/** Reports the moment from which `checkMayAcknowledge` throws. A broker or gateway MUST stop then. */
+/** Calls the listener when `checkMayAcknowledge` starts to throw. A broker or gateway MUST stop then. */
 export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: string) => void): Unlisten {
   return refusalOf(node).listeners.add(listener);
 }
 
-/** A node that acknowledges less than its peers fails `status --check`, unless it has no data folder and so cannot have the option. */
+/**
+ * Registers the health and readiness checks. A node with weaker acknowledgements than its peers fails `status --check`,
+ * unless it has no data directory and so cannot have the option.
+ */
 const watchLateJoin = perNode('late join', (host) => {
   const refusal = refusalOf(host);
   const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
