@@ -49,38 +49,57 @@ import type { StreamLeader } from './stream-leader.js';
 import { StreamRecorder } from './stream-recorder.js';
 import { readRestoredMs } from '../../host/restore-note.js';
 
-/** Where events go that a consumer could not handle. */
+/**
+ * Appends a record that a consumer could not handle to a dead-letter stream. `source` is the definition of the original
+ * stream.
+ */
 export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
 
 const noConsumers: ReadonlyMap<string, ConsumerCoordinator> = new Map();
 
-/** No consumer has this name. */
+/** Key of the owner's state in the table of positions. It is not a valid consumer name. */
 const ownerKey = '$owner';
 
-/** The reason of a dead letter must fit into a header. */
+/** Maximum length of a dead letter's reason, which must fit into a header. */
 const reasonLengthMax = 1000;
 
-/** A new version may publish on a topic for this long before it first asks for that topic with `from: 'new'`. */
+/**
+ * How far back a topic starts that is added to a consumer with `from: 'new'`. During a deployment, a new version may
+ * publish on the topic for this long before it first subscribes to it.
+ */
 const deployMs = 3_600_000;
 
-/** A stream that lives on this node, with its recorder and its consumers. */
+/**
+ * A stream that this node leads, with its recorder, its consumers and its incoming transfers. `StreamLeader` does the
+ * appends.
+ *
+ * `LocalStreams` creates one when it opens an unreplicated stream, or when this node becomes the leader of a replicated
+ * one. It serves requests until `retire` is called, and is never reopened: a change of the definition creates a new
+ * instance.
+ *
+ * The settings and positions of consumers and the positions of transfers are stored in the tables `consumers/NAME`,
+ * `positions/NAME` and `origins/NAME`. For a replicated stream, these tables come from its replicated state. A power
+ * failure can leave them ahead of the log, so the constructor corrects them.
+ */
 export class HostedStream {
   readonly leader: StreamLeader;
-  /** Opening has changed positions that lay behind the end of the log. */
+  /** True if opening the stream has corrected positions that were beyond the end of the log. */
   readonly hasCorrected: boolean;
   readonly #parts: LocalStreamsParts;
   readonly #bury: BuryIn;
   readonly #state: StreamState;
   readonly #settings: StateTable;
-  /** Made by the first use, so that an idle stream stays small. */
+  /** Created on first use, like `#beat`, `#hold` and `#usedConsumers`, so that an idle stream uses little memory. */
   #usedOrigins: Origins | undefined;
   #beat: BeatJoin | undefined;
+  /** Suspends the trimming of acknowledged records while a consumer changes its topics. */
   #hold: TrimHold | undefined;
+  /** Set once the stream is retired. Later requests fail with it. */
   #endError: ClusterError | undefined;
   #usedConsumers: Map<string, ConsumerCoordinator> | undefined;
   readonly recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
-  /** What the stream had when this node opened it. */
+  /** The log's next sequence when this node opened the stream. */
   readonly #openedAt: number;
   readonly #lives: LogLives;
 
@@ -133,14 +152,14 @@ export class HostedStream {
     return this.#usedOrigins;
   }
 
-  /** Resolves when every node knows whether this one records. */
+  /** Resolves when every node knows whether this stream records topics. */
   async ready(): Promise<void> {
     await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.leader.name));
   }
 
-  /** The leader was away since then, so events may be missing. */
+  /** Records a gap: the leader has been down since `sinceMs`, so events may be missing. */
   missedSince(sinceMs: number): void {
-    // The last record of a quiet stream can be much older than the backup.
+    // After a restore, the gap starts at the time of the backup. The last record of a quiet stream can be much older.
     const restoredMs = readRestoredMs(this.#parts.store);
     this.recorder?.missedSince(restoredMs < this.#parts.clock.wallMs() ? Math.max(sinceMs, restoredMs) : sinceMs);
   }
@@ -159,44 +178,47 @@ export class HostedStream {
       counts: this.#counts,
       endError: () => this.#endError,
     });
-    // With a deadline: the records up to now may wait for a replica that does not come.
+    // Wait here, with a deadline, because the latest records may be waiting for a replica that never responds.
     if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkLeader()]);
     return source;
   }
 
-  /** Reads for a transfer to the hub, until the stream is closed. */
+  /** Opens a reader for the transfer to the hub. It follows the log until the stream is closed. */
   readForHub(request: ReadRequest): ChunkSource {
     const syncs = syncOf(this.definition) !== 'always';
     return new LogSource(this.leader.log, request, { syncs, lives: this.#lives });
   }
 
-  /** The lives of the log, oldest first. */
+  /** Returns the generations of the log, oldest first. */
   lives(): readonly Life[] {
     return this.#lives.list();
   }
 
-  /** The next sequence of another log that is missing here. */
+  /** Returns the first sequence of another log that has not been transferred to this stream yet. */
   async transferPosition(log: string): Promise<number> {
     const next = await this.#origins.next(log);
-    // The sender deletes what comes before it, and an earlier transfer may still be on its way to the disk.
+    // The sender deletes the records before that sequence, and an earlier transfer may not be on disk yet.
     await this.leader.stored();
     return next;
   }
 
-  /** Appends records of the other half of a partition. */
+  /** Appends records that were written on the other side of a network partition. */
   writeMerged(batch: NewBatch): void {
     this.leader.writeBatch(batch);
     if (batch.origin !== undefined) this.#origins.merged(batch.origin);
   }
 
-  /** Stores records of another log. Resolves with the new position when they are as safe as the stream's own. */
+  /**
+   * Stores records of another log. Resolves with the new position when they are as durable as the stream's own records.
+   */
   async transfer(transfer: Transfer): Promise<number> {
     const { log, batches } = transfer;
     try {
       const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
       await this.leader.stored();
       this.#origins.save(log, position);
-      // The log itself says how far it is, except behind its last record of that origin.
+      // The position can be recovered from the log, unless it lies beyond the last record of that origin. Only then
+      // must the state store be durable too.
       const last = batches.at(-1);
       if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
       return position.next;
@@ -206,7 +228,7 @@ export class HostedStream {
     }
   }
 
-  /** Says in the stream that records of another log will never come. */
+  /** Appends a gap marker for records of another log that will never arrive. */
   writeLost(log: string, count: number): void {
     const nowMs = this.#parts.clock.wallMs();
     const headers = { 'lost-records': `${count}`, 'lost-log': log };
@@ -220,18 +242,21 @@ export class HostedStream {
     });
   }
 
-  /** Returns the consumer, and makes it if it is new. */
+  /** Returns the consumer, and creates it if it does not exist. */
   async consumer({ consumer: name, settings }: ConsumerRequest): Promise<ConsumerCoordinator> {
     const running = this.#consumers.get(name);
     if (running !== undefined) return running;
     const start = await findStart(this.leader.log, settings.from ?? { kind: 'start' });
-    // Another program may have made it meanwhile.
+    // Another program may have created it meanwhile.
     if (this.#consumers.has(name)) return this.consumer({ stream: this.leader.name, consumer: name, settings });
     this.#putSettings(name, withoutHistory(settings));
     return this.#start(name, start);
   }
 
-  /** Adds a member. No handler gets an event outside its `topics`, so one with other topics is `incompatible` until the consumer is vacant. */
+  /**
+   * Adds a member to a consumer. No handler may get an event outside its `topics`, so a member with other topics gets
+   * `incompatible` until the consumer is vacant.
+   */
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const { consumer: name, takesTurns = false } = request;
     await this.consumer(request);
@@ -240,7 +265,7 @@ export class HostedStream {
     const consumer = this.findConsumer(name);
     const known = this.#settingsOf(name);
     if (known.patterns !== undefined && known.earlier === undefined) {
-      // Where topics begin that are added later.
+      // Record where topics that are added later will start.
       this.#putSettings(name, {
         ...known,
         earlier: [{ patterns: allTopics, position: consumer.position, open: [], isStart: true }],
@@ -263,7 +288,7 @@ export class HostedStream {
     return this.findConsumer(name).join(sink, given, takesTurns);
   }
 
-  /** Makes a consumer of the other half of a partition, unless this half has it too. */
+  /** Creates a consumer that was created on the other side of a network partition, unless it exists here too. */
   async adoptConsumer(consumer: string, stored: Uint8Array): Promise<void> {
     if (this.#consumers.has(consumer)) return;
     await this.consumer({ stream: this.leader.name, consumer, settings: bytesToSettings(stored) });
@@ -278,7 +303,7 @@ export class HostedStream {
   async resetConsumer(name: string, from: StartPoint): Promise<void> {
     const start = await findStart(this.leader.log, from);
     const consumer = this.findConsumer(name);
-    // First, so that a disk that refuses it leaves the consumer running.
+    // Write first, so that the consumer keeps running if the write fails.
     const { earlier, ...settings } = this.#settingsOf(name);
     if (earlier !== undefined) this.#putSettings(name, settings);
     this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.leader.log.next), open: [] }));
@@ -300,7 +325,7 @@ export class HostedStream {
 
   async info(): Promise<StreamInfo> {
     const { name, log, definition } = this.leader;
-    // A job only marks with it what it has compacted, which would look like a backlog.
+    // Hide the consumer of a job. It only marks how far the job has compacted the stream, which would look like lag.
     const listed = [...this.#consumers.values()].filter((consumer) => consumer.name !== '$job');
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
@@ -327,12 +352,18 @@ export class HostedStream {
     return this.#consumers.get(consumer)?.position;
   }
 
-  /** A consumer whose name begins with `$` only keeps records for a module, so it is not behind. Programs cannot give such a name. */
+  /**
+   * Returns the metrics of the consumers. Names that begin with `$` are omitted: such an internal consumer only retains
+   * records for a module, so it has no lag. Programs cannot use these names.
+   */
   consumerReadings(): readonly Reading<'stream' | 'consumer'>[] {
     return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.reading()]));
   }
 
-  /** Another node keeps the stream: it takes no more records, and members of consumers go there. */
+  /**
+   * Stops serving the stream, without closing its log. Further appends and the members of consumers get `error`, so
+   * that they move to the new leader.
+   */
   retire(error: ClusterError): void {
     if (this.#endError !== undefined) return;
     this.#endError = error;
@@ -342,7 +373,7 @@ export class HostedStream {
     this.leader.refuse(error);
   }
 
-  /** See `ConsumerCoordinator.finishDeliveries`. */
+  /** Waits up to `timeoutMs` for the consumers to finish their deliveries in flight. */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.finishDeliveries(timeoutMs)));
   }
@@ -360,7 +391,10 @@ export class HostedStream {
     await this.leader.log.close();
   }
 
-  /** What a module has stored that reads the stream at its leader without a consumer. The followers have it too. */
+  /**
+   * Returns the state saved by a module that reads the stream at its leader without a consumer. This state is
+   * replicated to the followers.
+   */
   loadOwnerState(): Uint8Array | undefined {
     return this.#positions.get(ownerKey);
   }
@@ -371,7 +405,7 @@ export class HostedStream {
     await this.#state.stored();
   }
 
-  /** A hub has stored more of this stream. */
+  /** Call it when the hub has stored more of this stream, so that those records can be trimmed. */
   sent(): void {
     this.#trim(true);
   }
@@ -407,17 +441,20 @@ export class HostedStream {
     return consumer;
   }
 
-  /** Where a program wants topics to begin that it adds; `undefined` for where the consumer began. */
+  /**
+   * Returns the sequence at which the topics that a program adds should start, or `undefined` for where the consumer
+   * itself started.
+   */
   async #findAddedStart({ consumer, settings }: ConsumerRequest): Promise<number | undefined> {
     const { from, patterns } = settings;
     if (from === undefined || from.kind === 'start' || patterns === undefined) return undefined;
-    // A waiting program asks twice a second, and the search reads the disk.
+    // Skip the search if no topic is new. A waiting program retries twice a second, and the search reads the disk.
     if (findAddedTopics(this.#settingsOf(consumer), patterns).length === 0) return undefined;
     const timeMs = this.#parts.clock.wallMs() - deployMs;
     return findStart(this.leader.log, from.kind === 'new' ? { kind: 'time', timeMs } : from);
   }
 
-  /** It is stored at the first request, because the deploy may go on for days. */
+  /** Stores the start of the added topics. This happens on the first request, because a deployment may take days. */
   #beginAddedTopics(
     { name, state }: ConsumerCoordinator,
     { patterns = allTopics }: ConsumerSettings,
@@ -428,7 +465,10 @@ export class HostedStream {
     if (added !== undefined) this.#putSettings(name, { ...known, earlier: addProgress(known.earlier ?? [], added) });
   }
 
-  /** Goes back to the first event that the new topics may lack. In this order of the writes, a crash between them neither loses nor repeats an event. */
+  /**
+   * Changes a consumer's topics, and rewinds it to the first event of the new topics that it may have missed. The
+   * writes are ordered so that a crash between them neither loses nor repeats an event.
+   */
   #changeTopics(consumer: ConsumerCoordinator, given: ConsumerSettings): void {
     const { name, state } = consumer;
     const known = this.#settingsOf(name);
@@ -459,7 +499,10 @@ export class HostedStream {
     this.#parts.logger.info('a consumer takes the options that its programs give now', fields);
   }
 
-  /** A power failure can take records that a consumer had with earlier topics. Others get their sequences. Returns true if it has. */
+  /**
+   * Clamps the positions that a consumer reached with earlier topics to the end of the log. A power failure can lose
+   * those records, and new ones then reuse their sequences. Returns true if it has changed anything.
+   */
   #cutHistory(name: string): boolean {
     const known = this.#settingsOf(name);
     const { next } = this.leader.log;
@@ -480,7 +523,10 @@ export class HostedStream {
     (this.#hold ??= new TrimHold(this.#positions, this.#parts, () => this.#trim())).renew();
   }
 
-  /** With `untilAcknowledged`, deletes what every consumer has finished. A hub counts as one: what it still needs is held. */
+  /**
+   * With `untilAcknowledged`, deletes the records that every consumer has acknowledged. A hub counts as a consumer: the
+   * log retains what it still needs.
+   */
   #trim(isSent = false): void {
     if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !isSent)) return;
     if (this.#hold !== undefined && this.#positions.has(trimHoldKey)) return;
@@ -495,12 +541,15 @@ function bytesToSettings(bytes: Uint8Array | undefined): StoredSettings {
   return isSettings(settings) ? settings : {};
 }
 
-/** Only this module writes them, after it has checked them. */
+/** A shallow check is enough, because only this module writes the settings, after validating them. */
 function isSettings(value: unknown): value is StoredSettings {
   return typeof value === 'object' && value !== null;
 }
 
-/** Returns the record of a batch of one with more headers, to be stored in another stream. Its id does not go along: it belongs to the first stream. */
+/**
+ * Returns the record of a single-record batch with additional headers, to be stored in another stream. Its id is
+ * dropped, because it belongs to the original stream.
+ */
 function reheadRecord(batch: RecordBatch, headers: Readonly<Record<string, string>>): NewRecord {
   const cursor = new RecordCursor();
   cursor.open(batch);

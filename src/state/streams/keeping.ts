@@ -1,4 +1,7 @@
-/** How many nodes keep a stream and whether it is strict: what a program gives, what the nodes' option `copies` adds, and what the stream has. */
+/**
+ * Resolves the replication settings of a stream (`copies` and `strict`) from three sources: the definition that a
+ * program gives, the existing stream, and the node option `copies`.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { withoutUndefined } from '../../base/option-checks.js';
@@ -7,48 +10,53 @@ import { findLacking } from '../../host/capabilities.js';
 import type { Copies, CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 
-/** A definition as nodes store it. */
+/** A stream definition with the internal fields that nodes store. */
 export interface KeptDefinition extends StreamDefinition {
-  /** `copies` and `strict` come from the option of the nodes, and grow with it. */
+  /** Set if `copies` and `strict` come from the node option, and are raised with it. */
   readonly inherited?: true;
   /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
   readonly partition?: KeptPartition;
-  /** Beside `partitions`, until the partitions are made; see `Partition.keyAfter`. */
+  /** Accompanies `partitions` until the partitions are created; see `Partition.keyAfter`. */
   readonly keyAfter?: readonly string[];
 }
 
-/** A partition as nodes store it. */
+/** A partition with the internal fields that nodes store. */
 export interface KeptPartition extends Partition {
-  /** The whole stream is being removed: all partitions whose `createdMs` is not later than this. */
+  /**
+   * Set while the whole stream is being removed. The removal covers all partitions whose `createdMs` is not later than
+   * this.
+   */
   readonly removedMs?: number;
 }
 
-/** See `KeptDefinition.partition`. */
+/** Returns the partition that a definition describes, if any. */
 export function partitionOf(definition: KeptDefinition): KeptPartition | undefined {
   return definition.partition;
 }
 
-/** Another node with a data folder; see `DataNode`. */
+/** Another node with a data directory; see `DataNode`. */
 interface OtherNode {
   readonly name: string;
   readonly copies: CopiesOption | undefined;
   readonly isCurrent: boolean;
 }
 
-/** What a definition gets if it does not say it. */
+/** The sources of the values that a definition omits. */
 interface Defaults {
-  /** The definition that the stream has, if it exists. */
+  /** The definition of the existing stream, if any. */
   readonly known?: KeptDefinition | undefined;
-  /** The option `copies` of the nodes. */
+  /** The default replication factor, from the node option `copies`. */
   readonly usual: Copies | undefined;
 }
 
-/** See `KeptDefinition.inherited`. */
+/** Returns true if `copies` and `strict` come from the node option. */
 export function isInherited(definition: KeptDefinition): boolean {
   return definition.inherited === true;
 }
 
-/** Completes `copies` and `strict`. A field that is left out keeps the value that the stream has. Throws `invalid-options`. */
+/**
+ * Fills in `copies` and `strict`. An omitted field keeps the value of the existing stream. Throws `invalid-options`.
+ */
 export function resolveKeeping(given: KeptDefinition, { known, usual }: Defaults): KeptDefinition {
   const rest = withoutKeeping(given);
   if (!isInherited(given) && (given.copies !== undefined || given.strict !== undefined)) {
@@ -62,7 +70,7 @@ function completeOwn(given: StreamDefinition, known: StreamDefinition, usual: Co
   const strict = given.strict ?? (known.strict === true && given.copies !== 1);
   const copies = given.copies ?? largest(known.copies, usual, strict ? 2 : 1);
   if (strict) return { copies, strict };
-  // A stored 1 keeps the option of the nodes from adding replicas.
+  // Storing `copies: 1` explicitly prevents the node option from adding replicas.
   return copies > 1 || usual !== undefined || known.copies === 1 ? { copies } : {};
 }
 
@@ -76,28 +84,31 @@ function largest(...values: readonly (1 | Copies | undefined)[]): 1 | Copies {
   return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
 }
 
-/** The definition with the replicas of the nodes' option. */
+/** Returns the definition as a strict stream with the replication factor of the node option. */
 export function inherit(definition: StreamDefinition, copies: Copies): KeptDefinition {
   return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
 }
 
-/** Like `inherit`, for the time in which the first follower is filled: a strict stream would give no receipts until then. */
+/**
+ * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would issue no
+ * receipts until then.
+ */
 export function inheritCopiesOnly(definition: StreamDefinition, copies: Copies): KeptDefinition {
   return { ...withoutKeeping(definition), copies, inherited: true };
 }
 
-/** True for the result of `inheritCopiesOnly`. */
+/** Returns true for a result of `inheritCopiesOnly`, which has yet to become strict. */
 export function awaitsStrict(definition: KeptDefinition): boolean {
   return isInherited(definition) && definition.strict !== true;
 }
 
-/** True if a stream has no value of its own, and less than the option of the nodes gives. */
+/** Returns true if a stream has no explicit replication settings, and weaker ones than the node option gives. */
 export function isBelow(definition: KeptDefinition, usual: Copies): boolean {
   if (awaitsStrict(definition)) return true;
   return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
 }
 
-/** True if both have as many replicas and are equally strict. */
+/** Returns true if both definitions have the same `copies` and `strict`. */
 export function isKeptAlike(left: StreamDefinition, right: StreamDefinition): boolean {
   return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
 }
@@ -112,7 +123,7 @@ function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinitio
   return withoutUndefined({ copies, strict, inherited });
 }
 
-/** The definition as programs see it. */
+/** Returns the definition in its public form, without internal fields. */
 export function toShown(definition: KeptDefinition): StreamDefinition {
   const { copies, strict } = definition;
   const { partition, ...rest } = withoutKeeping(definition);
@@ -120,24 +131,30 @@ export function toShown(definition: KeptDefinition): StreamDefinition {
   return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
 }
 
-/** The definition that a program of an earlier release would give for this stream. Such a release knows no third replica and no defaults. */
+/**
+ * Returns the definition that a program of an older release would give for this stream. Such a release supports neither
+ * a third replica nor inherited settings.
+ */
 export function toEarlier(definition: KeptDefinition): StreamDefinition {
   if (isInherited(definition) || definition.copies === 1) return withoutKeeping(definition);
   return definition.copies === 3 ? { ...definition, copies: 2 } : definition;
 }
 
-/** What a receipt of the stream waits for. */
+/** Returns the effective `sync` setting, which is `always` for a strict stream. */
 export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullable<StreamDefinition['sync']> {
   return strict === true ? 'always' : sync;
 }
 
-/** The replication factor that all these nodes have, or the smallest of them. */
+/** Returns the smallest replication factor of these nodes, or `undefined` if one of them does not replicate. */
 export function findCommonCopies(options: readonly (CopiesOption | undefined)[]): Copies | undefined {
   if (options.length === 0 || options.includes(undefined) || options.includes(1)) return undefined;
   return options.includes(2) ? 2 : 3;
 }
 
-/** The replicas of a new stream. A node without a data folder has no `own`, and follows the others. Earlier releases could keep none of them. */
+/**
+ * Returns the default replication factor of a new stream. A node without a data directory passes no `own`, and follows
+ * the other nodes. Returns `undefined` while any of them has an older release, which could not hold such replicas.
+ */
 export function findUsualCopies(
   own: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],

@@ -3,7 +3,10 @@ import { AppendQueue } from './append-queue.js';
 import type { NodeStreamParts } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
 
-/** Appends the events that wait for their acknowledgement on this node. They become the same records as recorded ones, and have an id. */
+/**
+ * Appends the events that the durable publisher delivers to streams and backlogs. They become the same records as
+ * events recorded from the bus, but with an id for deduplication.
+ */
 export class KeptAppends {
   readonly #parts: NodeStreamParts;
   readonly #queues = new Map<string, AppendQueue>();

@@ -30,12 +30,15 @@ import { withoutUndefined } from '../../base/option-checks.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
-/** The kinds of resources of streams. */
+/** Returns the resource kinds of this feature. */
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   return { stream: createStreamKind(host) };
 }
 
-/** The kind `stream`. Its fields are the definition. Deleting the document keeps the stream: a rollback could not bring records back. */
+/**
+ * The resource kind `stream`, whose fields are the stream's definition. Deleting the document does not delete the
+ * stream, because a rollback could not bring its records back.
+ */
 function createStreamKind(host: FeatureHost): ResourceKind {
   let declared: DeclaredStreams | undefined;
   const define = async (document: ResourceDocument): Promise<void> => {
@@ -47,7 +50,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     } catch (error) {
       if (readField(error, 'code') !== 'incompatible') throw error;
     }
-    // Only the leader changes a stream. Otherwise a node with an old revision would change it back.
+    // Only the leader updates a stream. Otherwise a node with an old revision of the resource would change it back.
     const { home: leader } = await (await streams.open(name)).info();
     if (leader !== host.name) {
       throw new ClusterError('unavailable', `its leader ${leader} has not applied this definition`);
@@ -79,7 +82,8 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       declared ??= new DeclaredStreams(host, streams);
       const { name } = document;
       const settings = readSettings(host, document);
-      // The document may leave out the partitions that the stream has, and reports wait for each of them.
+      // Recreate the stream with its current partitions, which the document may omit, because reports wait for each of
+      // them.
       const { count: partitions, keyLevels } = streams.partitions.find(name)[0]?.partition ?? {};
       return declared.add(name, () =>
         streams.join(name, { ...withoutUndefined({ partitions, keyLevels }), ...settings }),
@@ -89,7 +93,10 @@ function createStreamKind(host: FeatureHost): ResourceKind {
   };
 }
 
-/** A new document may take over the stream of a program, or of a deleted document. */
+/**
+ * Returns the data that a change of the retention would delete. A new document counts too, because it may take over the
+ * stream of a program or of a deleted document.
+ */
 async function findLoss(
   host: FeatureHost,
   { isCreated, before, after }: DocumentChange,
@@ -120,5 +127,5 @@ function checkStream(document: ResourceDocument): void {
   checkPartitioned(given);
 }
 
-/** What is known about the kind `stream` without a node. */
+/** The validation of the kind `stream` that needs no running node. */
 export const documentKinds: Record<string, DocumentKind> = { stream: { fields: streamFields, check: checkStream } };

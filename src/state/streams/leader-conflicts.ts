@@ -9,27 +9,27 @@ import type { LocalStreams } from './local-streams.js';
 import { isBefore, type StreamDirectory, type StreamPlace } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
-/** What the end of a conflict takes. */
 export interface LeaderConflictsParts {
   readonly self: string;
   readonly local: LocalStreams;
   readonly directory: StreamDirectory;
-  /** The streams of another node; `undefined` while it has no link. */
+  /** Returns the streams of another node, or `undefined` while it has no link. */
   readonly findHost: (node: string) => StreamHost | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Pause before the records of a stream are moved again. */
+/** Delay before a failed handover is retried. */
 const retryMs = 1000;
 
 /**
- * Two nodes may define a stream at the same time, or in two halves of a cluster. One keeps it. The other one stops to take records and hands over
- * those that it has, until all have arrived.
+ * Resolves conflicts between two leaders of an unreplicated stream. Two nodes may define a stream concurrently, or on
+ * both sides of a network partition. The older stream wins. The other node stops accepting records, and transfers its
+ * own to the winner, retrying until all have arrived.
  */
 export class LeaderConflicts {
   readonly #parts: LeaderConflictsParts;
-  /** Streams that another node keeps, with the tries to hand them over. */
+  /** The handovers in progress, by stream name. */
   readonly #leaving = new Map<string, Promise<void>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
@@ -38,7 +38,7 @@ export class LeaderConflicts {
     this.#parts = parts;
   }
 
-  /** Looks whether another node keeps a stream of this one, and hands it over then. Resolves after the first try. */
+  /** Hands a local stream over if another node wins the conflict for it. Resolves after the first attempt. */
   check(name: string): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     const running = this.#leaving.get(name);
@@ -70,7 +70,7 @@ export class LeaderConflicts {
     const { home: leader } = winner;
     const { local, findHost, logger } = this.#parts;
     const own = local.definitionOf(name);
-    // Once, when the conflict is found: later tries find the stream retired.
+    // This logs only once, because on later attempts the stream is retired and has no definition.
     if (own !== undefined) this.#report(name, winner, own);
     const host = findHost(leader);
     if (host === undefined) {
@@ -94,7 +94,7 @@ export class LeaderConflicts {
   #report(stream: string, { home: leader, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
     const { clock, logger } = this.#parts;
     const place = { stream, home: leader };
-    // Nodes that start together, or apply the same resource, define a new stream at the same time.
+    // A conflict about a new stream is normal for nodes that start together, or apply the same resource.
     logger[clock.wallMs() - createdMs < 1000 ? 'info' : 'warn'](
       'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
       place,
@@ -122,8 +122,9 @@ export class LeaderConflicts {
 }
 
 /**
- * Ends a stream of this node and hands its records to the stream of the same name on another one. They keep their time, and a repetition stores nothing
- * twice. Consumers go on there: what they did not have begins with the moved records.
+ * Retires a local stream, and transfers its records to the stream with the same name on another node. The records keep
+ * their times, and a retry stores no duplicates. The consumers continue there. One that did not exist there starts with
+ * the transferred records.
  */
 async function moveStream(name: string, local: LocalStreams, target: StreamHost): Promise<void> {
   const stream = local.retire(name);
@@ -132,13 +133,14 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
     try {
       await target.acknowledge(request, 0);
     } catch (error) {
-      // The other leader has this consumer with other options, and keeps those.
+      // The other leader has this consumer with other options, which take precedence.
       if (!(error instanceof ClusterError && error.code === 'incompatible')) throw error;
     }
   }
   await log.stored();
   let from = await target.transferPosition(name, log.id);
-  // A backup from before the stream got followers has the same log, and the other leader has its older records.
+  // Skip the shared prefix. A backup from before the stream got followers has the same log id, and the other leader
+  // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
   const shared = id === log.id && lives !== undefined ? findLifeFork(stream.lives(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));

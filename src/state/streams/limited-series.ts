@@ -1,37 +1,37 @@
 import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
 import type { Labels } from '../../io/metrics/declared-metric.js';
 
-/** The numbers of one stream or consumer at one moment. */
+/** A sample of the metrics of one stream or consumer. */
 export interface Reading<Label extends string = string> {
   readonly labels: Labels<Label>;
-  /** These only grow. */
+  /** Counters, by event name. */
   readonly events: Readonly<Record<string, number>>;
-  /** These go up and down. */
+  /** Gauges, by name. */
   readonly values: Readonly<Record<string, number>>;
 }
 
-/** Names of the metrics that readings are copied to. */
+/** The metrics to which readings are exported. */
 export interface SeriesNames {
   /** A counter; each event has its name as the label `event`. */
   readonly events: SeriesName;
   readonly values: Readonly<Record<string, SeriesName>>;
 }
 
-/** One metric. */
+/** The name and help text of one metric. */
 export interface SeriesName {
   readonly name: string;
   readonly help: string;
 }
 
-/** Streams, and consumers, that have series of their own. */
+/** Maximum number of streams, and of consumers, that get their own series. */
 export const ownSeriesMax = 100;
 
-/** Every label of the shared series. No stream and no consumer can have this name. */
+/** The value of every label of the shared series. It is not a valid name of a stream or consumer. */
 export const othersName = '(others)';
 
 /**
- * Copies the numbers of many things to metrics. The first hundred have series of their own. All others share one, which has the sum of their
- * events and the largest of their values, so the number of series stays small.
+ * Exports the readings of many streams or consumers with bounded cardinality. The first `ownSeriesMax` get their own
+ * series. All others share one, which has the sum of their counters and the maximum of their gauges.
  */
 export class LimitedSeries<Label extends string = string> {
   readonly #metrics: Metrics;
@@ -44,7 +44,7 @@ export class LimitedSeries<Label extends string = string> {
     this.#names = names;
   }
 
-  /** Takes the numbers of everything that exists now. The series of what is gone disappear. */
+  /** Exports the readings of everything that exists now, and removes the series of everything else. */
   update(readings: Iterable<Reading<Label>>): void {
     const before = this.#rows;
     const largest = new Map<string, number>();
@@ -90,7 +90,7 @@ export class LimitedSeries<Label extends string = string> {
 
   #close({ labels, isOwn, copied }: Row): void {
     const { events, values } = this.#names;
-    // Some metrics cannot forget a series; 0 is then the right value.
+    // Some metrics backends cannot remove a series, so set it to 0 first.
     for (const value of Object.keys(values)) this.#show(labels, value, 0);
     if (!isOwn) return;
     this.#ownCount -= 1;
@@ -102,6 +102,6 @@ export class LimitedSeries<Label extends string = string> {
 interface Row {
   readonly labels: MetricLabels;
   readonly isOwn: boolean;
-  /** What the counters have of its events. */
+  /** The count of each event that has been added to the counters so far. */
   readonly copied: Record<string, number>;
 }

@@ -58,28 +58,46 @@ import { storedOrUnknown } from './stored-or-unknown.js';
 import { type LeaderParts, StreamLeader } from './stream-leader.js';
 import { StreamMetrics } from './stream-metrics.js';
 
-/** Says how the transfers from and to a stream are doing. */
+/** Returns the state of the transfers from and to a stream. */
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
 
-/** A replica of this size is filled with one message. */
+/** A log up to this size can be replicated with a single message. */
 const quickCopyBytes = 1024 * 1024;
 
-/** The streams that live on this node. */
+/**
+ * The streams that this node leads. It is the local implementation of `StreamHost`, called by this node's programs and
+ * by the RPC handlers for other nodes. Only a node with a data directory has one.
+ *
+ * An unreplicated stream is managed here. Its definition is a row in the state store, and it is in one of these states:
+ *
+ * - _Opening_ (`#opening`), and then _open_ (`#streams`).
+ * - _Retired_ (`#retired`): it has lost a conflict with another leader, and is handing its records over.
+ * - _Closed_ (`closed`): opening or deleting it has failed on the disk, and is retried.
+ *
+ * A replicated stream is managed by `#copies`, which calls `host` and `unhost` when this node gains and loses the
+ * leadership.
+ *
+ * Changes of definitions run one at a time. A request for a stream that is not open fails with `unavailable` if the
+ * stream may still exist here, because other nodes take `not-found` as evidence that it was removed.
+ */
 export class LocalStreams implements StreamHost {
   readonly #parts: LocalStreamsParts;
+  /** The stored definitions of the unreplicated streams. */
   readonly #rows: StateTable;
   readonly #streams = new Map<string, HostedStream>();
   #transfersOf: TransfersOf = () => Promise.resolve({});
+  /** The manager of replicated streams. `undefined` until `useCopies` is called during the start. */
   #copies: StreamsWithCopies | undefined;
   #isStopped = false;
   readonly leaderParts: LeaderParts;
   readonly scheduler: Scheduler;
   readonly #metrics: StreamMetrics;
   readonly #opening = new Map<string, Promise<HostedStream>>();
-  /** Streams that another node keeps now, until it has their records. */
+  /** The streams that have lost a conflict with another leader, until that leader has all their records. */
   readonly #retired = new Map<string, HostedStream>();
   /** One entry for each `define` on this node that is about to create a stream. */
   readonly #intents = new Set<{ readonly name: string }>();
+  /** The logs on disk whose definition is missing. */
   readonly #lost: LostDefinitions;
   readonly #capacity: StreamCapacity;
   readonly closed: ClosedStreams;
@@ -100,7 +118,7 @@ export class LocalStreams implements StreamHost {
     return this.#parts.owners;
   }
 
-  /** Opens the streams that lived here before. */
+  /** Opens the unreplicated streams that are stored on this node. */
   async start(): Promise<void> {
     const held = this.#parts.store.table(heldTable);
     await this.closed.resume((name) => this.#rows.has(name) || held.has(name));
@@ -108,12 +126,12 @@ export class LocalStreams implements StreamHost {
     this.#metrics.start();
   }
 
-  /** Comes when the replicated streams are known too. */
+  /** Searches for logs without a definition. Call it once the replicated streams are known too. */
   findLostDefinitions(): Promise<void> {
     return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
   }
 
-  /** See `ConsumerCoordinator.finishDeliveries`. */
+  /** Waits up to `timeoutMs` for all consumers to finish their deliveries in flight. */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#streams.values(), (stream) => stream.finishDeliveries(timeoutMs)));
   }
@@ -129,7 +147,7 @@ export class LocalStreams implements StreamHost {
     const stoppedMs = this.#parts.clock.wallMs();
     const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
     const streams = [...this.#streams, ...this.#retired];
-    // What was not handed over yet stays here.
+    // A retired stream that has not been handed over yet stays on disk.
     this.#retired.clear();
     const results = await Promise.allSettled(
       streams.map(async ([name, stream]) => {
@@ -143,7 +161,7 @@ export class LocalStreams implements StreamHost {
     if (failed !== undefined) throw failed.reason;
   }
 
-  /** Where `info` finds how far the hub of an edge is, and which sources have stopped. */
+  /** Sets the function from which `info` gets the progress of the transfer to the hub, and the stopped sources. */
   showTransfers(transfersOf: TransfersOf): void {
     this.#transfersOf = transfersOf;
   }
@@ -152,7 +170,7 @@ export class LocalStreams implements StreamHost {
     this.#copies = copies;
   }
 
-  /** Serves a replicated stream, until `unhost`. */
+  /** Serves a replicated stream as its leader, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
@@ -174,17 +192,19 @@ export class LocalStreams implements StreamHost {
     this.#parts.directory.closed(name);
   }
 
-  /** True for a replicated stream of which this node has records. */
+  /** Returns true if this node has a replica of the stream. */
   holdsCopy(name: string): boolean {
     return this.#copies?.has(name) === true;
   }
 
-  /** True while an unreplicated stream or a removed one has its files here. */
+  /** Returns true while an unreplicated stream, or one that is being deleted, has its files on this node. */
   usesLog(name: string): boolean {
     return this.#rows.has(name) || this.closed.isDeleting(name);
   }
 
-  /** True if this node has noted the removal of the stream with this id, and has no records of that name. */
+  /**
+   * Returns true if this node has recorded the removal of the stream with this id, and has no records under that name.
+   */
   isRemoved(name: string, id: string): boolean {
     const isNoted = this.#copies?.isRemoved(id) === true || this.closed.listed.has(name, id);
     return isNoted && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
@@ -198,7 +218,7 @@ export class LocalStreams implements StreamHost {
     return this.#streams.get(name)?.definition;
   }
 
-  /** The hub of this edge has stored more of a stream. */
+  /** Call it when the hub of this edge has stored more of a stream. */
   sent(name: string): void {
     this.#streams.get(name)?.sent();
   }
@@ -215,7 +235,10 @@ export class LocalStreams implements StreamHost {
     return this.#find(name).leader.log;
   }
 
-  /** Until the result is called, a node that asks for this stream hears that it is being created here. */
+  /**
+   * Declares the intent to create a stream. Until the returned function is called, nodes that query the stream learn
+   * that it is being created here.
+   */
   announce(name: string): Unlisten {
     const intent = { name };
     this.#intents.add(intent);
@@ -232,13 +255,13 @@ export class LocalStreams implements StreamHost {
     const known = opening === undefined ? this.#streams.get(name) : await opening;
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
     const create = (): Promise<void> => this.#createNew(name, definition);
-    // Records that are here already take no new capacity.
+    // Records that are already on this node need no new capacity.
     return this.holdsCopy(name) || this.#lost.has(name) ? create() : this.#capacity.admit(name, definition, create);
   }
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
     const { store, isStarting } = this.#parts;
-    // The removal by an earlier release, or damage, may have left consumers.
+    // A removal by an older release, or corruption, may have left consumers behind.
     if (!this.#hasRecords(name) && isStarting?.() !== true) store.write(listStateDeletions(store, name));
     if (
       this.#copies !== undefined &&
@@ -249,7 +272,7 @@ export class LocalStreams implements StreamHost {
       await this.#streams.get(name)?.ready();
       return;
     }
-    // Records whose definition was lost get their followers afterwards.
+    // A log whose definition was lost is opened unreplicated, and gets its followers afterwards.
     const isLater = (definition.copies ?? 1) > 1;
     const row = {
       definition: isLater ? withoutKeeping(definition) : definition,
@@ -273,7 +296,10 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Gives a stream of this leader the replicas of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
+  /**
+   * Raises a stream that this node leads to the replication factor of the node option. A large stream becomes strict
+   * only in a later call, once a follower has caught up. Resolves with false if nothing has changed.
+   */
   raiseCopies(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
       const leader = this.#streams.get(name)?.leader;
@@ -328,7 +354,9 @@ export class LocalStreams implements StreamHost {
     return this.#rows.has(name) && !this.#streams.has(name) && !this.#retired.has(name) && !this.#isStopped;
   }
 
-  /** If the disk refuses, the caller gets the error, and the stream opens later. */
+  /**
+   * Reopens a closed stream. If the disk fails, the caller gets the error, and opening is retried in the background.
+   */
   async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
     const again = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
     await this.closed.finish(name, 'opened', this.#open(name, stored, old), again);
@@ -347,12 +375,15 @@ export class LocalStreams implements StreamHost {
     await this.#drop(name, stream);
   }
 
-  /** True for an unreplicated stream that lives here, and for one whose records are on their way to another node. */
+  /** Returns true for an unreplicated stream that this node leads, or is handing over to another node. */
   has(name: string): boolean {
     return (this.#streams.has(name) && this.#rows.has(name)) || this.#retired.has(name);
   }
 
-  /** Another node keeps the stream from now on. This one takes no more records of it; its consumers are wanted there. */
+  /**
+   * Retires a stream that has lost a conflict with another leader. It accepts no more records, and its consumers must
+   * move to that leader.
+   */
   retire(name: string): HostedStream {
     const stream = this.#retired.get(name) ?? this.#find(name);
     if (this.#streams.delete(name)) {
@@ -362,14 +393,14 @@ export class LocalStreams implements StreamHost {
     return stream;
   }
 
-  /** Reads what a retired stream has, from a sequence on. */
+  /** Reads a retired stream from a sequence to its end. */
   readRetired(name: string, sequence: number): ChunkSource {
     const { log } = this.retire(name).leader;
     const from = { kind: 'sequence', sequence } as const;
     return new LogSource(log, { stream: name, from, patterns: undefined, untilNow: true });
   }
 
-  /** The other node has every record. */
+  /** Deletes a retired stream. Call it once the other leader has every record. */
   async dropRetired(name: string): Promise<void> {
     const stream = this.#retired.get(name);
     if (stream === undefined) return;
@@ -379,7 +410,7 @@ export class LocalStreams implements StreamHost {
   }
 
   async #drop(name: string, stream: HostedStream): Promise<void> {
-    // First, because its consumers store their positions when they stop.
+    // Stop the stream first, because its consumers store their positions when they stop.
     const closing = stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
     this.closed.noteRemoval(name, stream.leader.log.id);
     await this.closed.delete(name, closing);
@@ -418,7 +449,7 @@ export class LocalStreams implements StreamHost {
 
   async info(name: string): Promise<StreamInfo> {
     if (!this.#streams.has(name) && [...this.#intents].some((intent) => intent.name === name)) {
-      // For a node of an earlier release this means that the stream may be here, so it waits too.
+      // An older release ignores the details, but `unavailable` means that the stream may be here, so it waits too.
       const details = { isCreating: true };
       throw new ClusterError('unavailable', `node ${this.#parts.self} is about to create stream ${name}`, { details });
     }
@@ -428,7 +459,7 @@ export class LocalStreams implements StreamHost {
 
   async sourceInfo(name: string): Promise<SourceInfo> {
     const stream = this.#find(name);
-    // First, so that a gap that is stored meanwhile lies before `next`.
+    // Read this first, so that a gap that is stored meanwhile lies before `next`.
     const failingSinceMs = stream.recorder?.failingSinceMs;
     return { ...(await stream.info()), lives: stream.lives(), failingSinceMs };
   }
@@ -466,7 +497,8 @@ export class LocalStreams implements StreamHost {
     const hasRecords = this.#hasRecords(name);
     if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
     const place = directory.find(name);
-    // A node that has never seen this partition must not make it again. The registry knows the strict ones.
+    // Name the offline leader of a partition, so that a node that has never seen the partition does not create it
+    // again. Strict partitions do not need this, because the registry lists them.
     const isAway = place?.present === false && partitionOf(place.definition) !== undefined && !place.definition.strict;
     const away = isAway ? { awayLeader: place.home } : undefined;
     if (place?.term !== undefined) {
@@ -478,7 +510,10 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** After a kill, no record of an empty stream says until when it recorded. */
+  /**
+   * Opens a stream after a restart. After a crash, an empty stream has no record that shows when it stopped recording,
+   * so its gap starts at its creation.
+   */
   async #openAgain(name: string): Promise<void> {
     const stored = this.#stored(name);
     const stream = await this.#open(name, stored);
@@ -486,7 +521,7 @@ export class LocalStreams implements StreamHost {
     if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
   }
 
-  /** `old` is closed first. */
+  /** Opens a stream, or joins an opening in progress. The previous log `old` is closed first. */
   #open(name: string, stored: StoredStream, old?: Log): Promise<HostedStream> {
     const running = this.#opening.get(name);
     if (running !== undefined) return running;
@@ -508,12 +543,15 @@ export class LocalStreams implements StreamHost {
     });
     this.#streams.set(name, stream);
     this.#parts.directory.claim(name, { definition, createdMs });
-    // The next start must not take this stop for its own.
+    // Clear `stoppedMs`, or after a crash the next start would mistake it for the time of the last stop.
     if (stoppedMs !== undefined) this.#tryWrite(name, { definition, createdMs });
     return stream;
   }
 
-  /** Stores a record in a dead-letter stream. That is made when it is first needed, with the replicas of its source. */
+  /**
+   * Appends a record to a dead-letter stream. That stream is created on first use, with the replication factor of its
+   * source.
+   */
   readonly #bury: BuryIn = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
     const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };

@@ -27,7 +27,10 @@ import { PendingSource } from './reading/pending-source.js';
 import { toPatterns, toStartPoint } from './reading/start-point.js';
 import type { ChunkSource, NewRecord } from './stream-host.js';
 
-/** A stream as a program on any node uses it. */
+/**
+ * The handle of a stream without partitions, for a program on any node. It forwards each operation to the current
+ * leader.
+ */
 export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
@@ -116,7 +119,7 @@ export class NodeStream implements EventStream {
     const { topic = `/stream/${this.name}`, id, expect, headers, key } = options;
     checkAppendOptions(options);
     const { self, edge, codec } = this.#parts;
-    // The record may wait for its turn, while the program uses the object for the next one.
+    // Copy the headers, because the program may reuse the object while the record is queued.
     const head = { source: self, id, key, edge, headers: { ...headers }, missed: undefined };
     return { topic: normalizeTopic(topic), head, value: codec.encode(value), expect };
   }
