@@ -43,7 +43,6 @@ import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
-/** What the streams of a node are built on. */
 export interface NodeStreamsParts
   extends
     Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isSilent'>,
@@ -52,21 +51,21 @@ export interface NodeStreamsParts
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
-  /** Only with replication. */
+  /** The durable publisher. Set only with replication. */
   readonly sinks?: Sinks | undefined;
-  /** Missing on a node without a data folder: its streams live on other nodes. */
+  /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
-  /** The streams of another node; `undefined` while it has no link. */
+  /** Returns the streams of another node, or `undefined` while it has no link. */
   readonly findHost: (node: string) => StreamHost | undefined;
-  /** The nodes that serve streams, also those that are still opening theirs. */
+  /** Returns the nodes that serve streams, including those that are still opening theirs. */
   readonly servers?: () => readonly string[];
-  /** True while a member with a data folder does not serve its streams yet, and so cannot be asked. */
+  /** Returns true while a member with a data directory does not serve its streams yet, and so cannot be queried. */
   readonly hasStartingPeer?: () => boolean;
-  /** True if all nodes that the registry lists for a strict stream are declared lost. */
+  /** Resolves with true if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
-  /** A node that the registry lists for a strict stream, and that is not declared lost. */
+  /** Resolves with a node that the registry lists for a strict stream, and that is not declared lost. */
   readonly findListedNode?: (stream: string) => Promise<string | undefined>;
-  /** Only with replication. */
+  /** The replicated scheduler for `publishAt`. Set only with replication. */
   readonly scheduler?: Pick<CopiedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
@@ -80,36 +79,69 @@ export interface NodeStreamsParts
   readonly metrics: NodeStreamParts['metrics'];
 }
 
-/** A stream that collects one of an edge. */
+/** A stream of the hub (`target`) that collects a stream of an edge (`stream`). */
 export interface Collector {
   readonly stream: string;
   readonly target: string;
   readonly topics: readonly string[] | undefined;
 }
 
-/** What a node says of a stream. `remembers`: it has no records, and may have missed the removal too. `creates`: see `LocalStreams.announce`. `awayLeader`: it remembers the leader of a partition. */
+/**
+ * The result of querying a node about a stream.
+ *
+ * - `none`: it does not have the stream.
+ * - `remembers`: it knows the stream but has no records, and may have missed the removal too.
+ * - `creates`: it is about to create the stream; see `LocalStreams.announce`.
+ * - `may-have-it`: it has the stream, or its response does not rule that out.
+ * - `has-partitions`: it has partitions under that name.
+ * - `awayLeader`: it knows an offline leader of this partition.
+ */
 type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it' | 'has-partitions' | { readonly awayLeader: string };
 
-/** How long a new leader waits until every peer knows of it. A peer that is slower learns it later. */
+/** How long a new leader waits until every peer knows of it. A slower peer learns it later. */
 const claimWaitMs = 2000;
-/** The nodes of a resource look for its stream once a second. */
+/**
+ * How long `remove` waits for a resource to recreate its stream. The nodes of a resource check for it once a second.
+ */
 const remakeWaitMs = 4000;
-/** How long `open` waits for nodes that may have a stream that this node does not know. */
+/** Timeout of one round of queries, to the nodes or the registry, about a stream that this node does not know. */
 const answerWaitMs = 2000;
-/** How long `open` asks again while such a node starts or stops. Programs that start together rely on `not-found`. */
+/**
+ * How long `open` keeps querying while a node that may have the stream starts or stops. It is bounded, because programs
+ * that start together rely on `not-found`.
+ */
 const replicaWaitMs = 5000;
-/** How long it asks again while another node creates the stream, which may wait for the registry and its replicas. */
+/**
+ * How long `open` keeps querying while another node creates the stream, which may wait for the registry and its
+ * replicas.
+ */
 const creatorWaitMs = 15_000;
-/** How long a call waits to learn whether a stream without a leader is given up. */
+/** How long a call waits for the registry to say whether all replicas of a leaderless stream are declared lost. */
 const registryWaitMs = 250;
 const askAgainMs = 100;
 const openNames = new Set(['wait', 'waitMs', 'signal']);
 
-/** The streams of the cluster, as a program on this node uses them. */
+/**
+ * Implements the `Streams` API on any node. It looks up the leader of a stream in the `StreamDirectory`, and forwards
+ * each request to that node's `StreamHost`, local or remote.
+ *
+ * The directory is eventually consistent, so it can be wrong in both directions:
+ *
+ * - It can miss a stream whose nodes are starting or offline. Before this class creates a stream or reports
+ *   `not-found`, it therefore queries the other nodes. For `not-found`, it also checks the registry, which lists strict
+ *   streams.
+ * - It can still list a stream that was removed while this node was offline. `forgetRemoved` checks with the leader.
+ *
+ * Nodes that create the same stream concurrently exclude each other in `#create`. If two unreplicated streams get the
+ * same name anyway, as in a network partition, `LeaderConflicts` merges them.
+ *
+ * A stream with partitions consists of ordinary streams, one for each partition, which `partitions` manages.
+ */
 export class NodeStreams implements Streams {
   readonly partitions: PartitionedStreams;
-  /** Lets a resource make its stream again before `remove` resolves. It never rejects. */
+  /** A hook with which a resource recreates its stream before `remove` resolves. It never rejects. */
   afterRemoval: ((name: string) => Promise<void>) | undefined;
+  /** Names of the streams that `remove` is removing now, which must not be recreated yet. */
   readonly #removing = new Set<string>();
   readonly #parts: NodeStreamsParts;
   readonly #streams = new Map<string, NodeStream>();
@@ -159,7 +191,7 @@ export class NodeStreams implements Streams {
       append,
       backlogs: createBacklogStreams(this, appendToBacklog),
       replicasOf: (stream) => {
-        // While a leader is away, the directory may not know its last followers.
+        // While a leader is offline, the directory may not know its last followers.
         const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];
         return [...new Set([...parts.directory.replicasOf(stream), ...own])];
       },
@@ -170,12 +202,12 @@ export class NodeStreams implements Streams {
     });
   }
 
-  /** All readers of the node share it. */
+  /** The memory budget that all readers of the node share. */
   get readingCapacity(): ReadingCapacity | undefined {
     return this.#streamParts.readingCapacity;
   }
 
-  /** Opens the streams that live here, and tells the others. */
+  /** Opens the streams that are stored on this node, and announces them to the other nodes. */
   async start(): Promise<void> {
     const { local, directory } = this.#parts;
     if (local === undefined) return;
@@ -238,7 +270,10 @@ export class NodeStreams implements Streams {
     );
   }
 
-  /** Like `define` with `exact`, but changes nothing. Resolves with false if the stream exists with other values of `copies` or `strict`. New partitions get `keyAfter`. */
+  /**
+   * Like `define` with `exact`, but never changes an existing stream. Resolves with false if the stream exists with
+   * other values of `copies` or `strict`. New partitions get `keyAfter`.
+   */
   async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
     const given = readDefinition(definition);
@@ -260,7 +295,8 @@ export class NodeStreams implements Streams {
     const known = place.definition;
     checkSameDefinition(name, known, given);
     const wanted = resolveKeeping(given, { known, usual: usualCopies?.() });
-    // That a value is now the stream's own can wait until the leader is back.
+    // While the leader is offline, ignore whether a value is inherited or explicit. That change can wait until it is
+    // back.
     return place.present ? textOf(wanted) === textOf(known) : isKeptAlike(wanted, known);
   }
 
@@ -275,7 +311,7 @@ export class NodeStreams implements Streams {
     return stream;
   }
 
-  /** True if the stream has this definition, as far as the definition says anything. */
+  /** Returns true if the stream has this definition. Omitted `copies` and `strict` match any value. */
   hasDefinition(name: string, definition: StreamSettings): boolean {
     const given = readDefinition(definition);
     if (!this.#isKnown(name)) return false;
@@ -288,11 +324,12 @@ export class NodeStreams implements Streams {
   async #change(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
     const { directory, clock } = this.#parts;
     const place = directory.find(name);
-    // A leader of an earlier release takes only complete definitions.
+    // A leader of an older release accepts only complete definitions.
     const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
     const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
     const untilMs = clock.now() + replicaWaitMs;
-    // Programs that start together ask for the same change, and the stream is closed while it runs.
+    // Retry, because programs that start together request the same change, and the stream is closed while one of them
+    // runs.
     const classify = (error: unknown): FailureClass => {
       const isClosed = isFailover(error) && directory.find(name)?.present === true;
       return isClosed && !this.#isStopped ? 'unknown' : 'final';
@@ -301,7 +338,7 @@ export class NodeStreams implements Streams {
     return retry(clock, plan, () => this.hostOf(name).update(name, sent, onlyRaises));
   }
 
-  /** The streams that collect from an edge, for each stream that it offers. */
+  /** Returns the streams that collect any of the streams that an edge offers. */
   collectorsOf(edge: string, offered: readonly string[]): readonly Collector[] {
     const { directory } = this.#parts;
     const names = new Set(offered);
@@ -319,17 +356,17 @@ export class NodeStreams implements Streams {
     return this.#parts.directory.find(name)?.definition;
   }
 
-  /** Calls `see` when a stream comes, goes or moves. */
+  /** Calls `see` when a stream is created, removed or moved. */
   listen(see: () => void): Unlisten {
     return this.#parts.directory.listen(see);
   }
 
-  /** The streams that live on this node; `undefined` without a data folder. */
+  /** The streams that this node leads; `undefined` without a data directory. */
   get local(): LocalStreams | undefined {
     return this.#parts.local;
   }
 
-  /** For modules that work at the leader of a stream. */
+  /** The dependencies, exposed for modules that work at the leader of a stream. */
   get parts(): NodeStreamsParts {
     return this.#parts;
   }
@@ -342,7 +379,7 @@ export class NodeStreams implements Streams {
       options === undefined || typeof options === 'number' ? 0 : await this.#waitUntilDefined(name, options);
     const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
     if (this.partitions.isBeingRemoved(name)) throw new ClusterError('not-found', `stream ${name} is being removed`);
-    // This node may have heard only of the first partitions of a new stream.
+    // This node may know only the first partitions of a new stream so far.
     const missing = this.partitions.findMissing(name);
     if (missing.length > 0) await Promise.all(missing.map((one) => this.#waitForPlace(one)));
     if (this.#isKnown(name)) return this.#use(name);
@@ -351,7 +388,7 @@ export class NodeStreams implements Streams {
     throw new ClusterError('not-found', `no node defined a stream ${name}${waited}; streams are listed by list()`);
   }
 
-  /** Returns the limit of the wait, in milliseconds. */
+  /** Waits until the stream is defined or the wait expires. Returns the configured wait, in milliseconds. */
   async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<number> {
     checkOptionNames(options, openNames, 'streams.open');
     const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
@@ -415,7 +452,10 @@ export class NodeStreams implements Streams {
     if (this.#parts.sinks === undefined) await this.#waitUntilMadeAgain(name);
   }
 
-  /** Without replication, reports wait for no stream. So the removal ends only when the new stream records: all that it lacks came before. */
+  /**
+   * Waits until the resource of a removed stream has recreated it. Without replication, reports do not wait for
+   * streams. So `remove` resolves only when the new stream is recording, and that stream misses no later event.
+   */
   async #waitUntilMadeAgain(name: string): Promise<void> {
     const { clock, directory, findHost, logger, owners } = this.#parts;
     const isBack = (): boolean => {
@@ -434,7 +474,7 @@ export class NodeStreams implements Streams {
     });
   }
 
-  /** True if this node knows no such stream, and is not in the middle of its removal. */
+  /** Returns true if this node knows no such stream, and is not removing it. */
   isMissing(name: string): boolean {
     return !this.#isKnown(name) && !this.#removing.has(name);
   }
@@ -443,7 +483,7 @@ export class NodeStreams implements Streams {
     if (!(await this.#removeOrphan(name))) {
       await this.forgetRemoved(name);
       const listed = await this.#findListedNode(name);
-      // Nodes without replication may have removed it, and reports still wait for it then.
+      // Nodes without replication may have removed the stream and left its sink entry, for which reports still wait.
       if (this.#parts.directory.find(name) === undefined) {
         await this.#parts.sinks?.removeListed('stream', name);
         if (listed !== undefined) throw unservedError(name, listed);
@@ -452,11 +492,15 @@ export class NodeStreams implements Streams {
     }
     this.#parts.directory.forget(name);
     this.#streams.delete(name);
-    // Reports wait for the stream that its resource makes next.
+    // Keep the sink entry of a declared stream, so that reports wait until its resource has recreated it.
     if (this.#parts.owners?.isDeclared(name) !== true) await this.#parts.sinks?.remove('stream', name);
   }
 
-  /** A stream gets no leader while its replicas are full, or if it is strict and a new registry does not know it. Then a replica removes it. Returns false if none did. */
+  /**
+   * Removes a replicated stream that has no leader, by calling its replicas directly. A stream gets no leader while its
+   * replicas are full, or if it is strict and a recreated registry does not know it. Returns false if no replica
+   * removed it.
+   */
   async #removeOrphan(name: string): Promise<boolean> {
     const { directory, local, findHost } = this.#parts;
     const place = directory.find(name);
@@ -514,8 +558,9 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * A node announces a new stream before it asks the others, so of two that define it together at least one hears of the other. A node withdraws
-   * while one with a smaller name announces it too. This is the mutual exclusion of Burns and Lamport.
+   * Creates a stream, unless it turns out to exist. A node announces its intent before it queries the others, so of two
+   * concurrent creators at least one sees the other. A node withdraws while one with a smaller name announces the same
+   * stream. This is the mutual exclusion algorithm of Burns and Lamport.
    */
   async #create(name: string, given: KeptDefinition): Promise<void> {
     const { self, local } = this.#parts;
@@ -537,7 +582,10 @@ export class NodeStreams implements Streams {
     }
   }
 
-  /** Only right after its own start: a node that starts later knows this one, and asks it. */
+  /**
+   * Waits for peers that cannot be queried yet, but only right after this node's own start. A node that starts later
+   * knows this one, and queries it.
+   */
   async #waitForStartingPeers(name: string): Promise<void> {
     const { clock } = this.#parts;
     while (clock.now() < this.#startedAtMs + replicaWaitMs && this.#parts.hasStartingPeer?.() === true) {
@@ -549,7 +597,7 @@ export class NodeStreams implements Streams {
   async #createNew(name: string, given: KeptDefinition, replica: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const usual = usualCopies?.();
-    // An empty partition would make the answers of the whole stream incomplete.
+    // Never replace a partition that may exist: an empty one would make the results of the whole stream incomplete.
     const mustWait = usual !== undefined || given.strict === true || given.partition !== undefined;
     if (replica !== undefined && mustWait) throw unservedError(name, replica);
     if (given.partitions !== undefined) return this.partitions.begin(name, given, given.partitions);
@@ -603,7 +651,10 @@ export class NodeStreams implements Streams {
     return waitFor(this.#parts.clock, claimWaitMs, (done) => this.#parts.directory.whenKnown(done));
   }
 
-  /** A stream may be removed while this node is away. It is remembered here, and its leader says that there is none. */
+  /**
+   * Drops a stream from the directory if it was removed while this node was offline, which is the case if its leader
+   * says that there is no such stream.
+   */
   async forgetRemoved(name: string): Promise<void> {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
@@ -611,13 +662,16 @@ export class NodeStreams implements Streams {
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
     const answer = isGivenUp ? 'none' : await this.#askFor(name, place.home);
     if (answer !== 'none' && answer !== 'creates' && answer !== 'has-partitions') return;
-    // The leader may have lost its disk, while another node has the replica and has not taken over yet.
+    // The leader may have lost its disk, while another node has a replica and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
     if (!answers.includes('may-have-it')) directory.forgetLeader(name);
   }
 
-  /** A registry that is slow or away says nothing, and the stream stays known. */
+  /**
+   * Returns true if all replicas of a strict stream are declared lost. Returns false if the registry is slow or
+   * unavailable, so that the stream stays known.
+   */
   async #isGivenUp(name: string): Promise<boolean> {
     const { isGivenUp, clock, logger } = this.#parts;
     try {
@@ -630,16 +684,19 @@ export class NodeStreams implements Streams {
     }
   }
 
-  /** A node that has just started has never heard of a stream whose replicas are all away. Only the registry knows it then. */
+  /**
+   * Returns a node that the registry lists for an unknown stream. A node that has just started does not know a stream
+   * whose replicas are all offline.
+   */
   async #findListedNode(name: string): Promise<string | undefined> {
     const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || this.#isKnown(name)) return undefined;
     try {
       const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
-      // That node may have defined the stream a moment ago.
+      // The listed node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
-      // Without replication, a program may go on in a partition by defining the stream anew.
+      // Without replication, a program may continue in a network partition by defining the stream again.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
       logger.debug('the registry did not answer for a stream', { stream: name, error });
       return undefined;
@@ -647,8 +704,9 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Waits until a stream is known, or no node may have it. Returns the node that still may. After each round of questions, `isValid` gets the nodes
-   * that are about to create it. If it returns false, the round is repeated.
+   * Waits until a stream is known, or no node may have it. Returns a node that still may have it when the wait expires.
+   * After each round of queries, `isValid` gets the nodes that are about to create the stream. If it returns false, the
+   * round is repeated.
    */
   async #waitForReplicas(
     name: string,
@@ -666,7 +724,10 @@ export class NodeStreams implements Streams {
     return undefined;
   }
 
-  /** A node that is starting, or a replica without a leader, has a stream that no row names. A silent node counts as away. */
+  /**
+   * Queries all linked nodes for a stream that the directory does not list, as on a node that is starting or a replica
+   * without a leader. A node that does not respond in time counts as offline.
+   */
   async #findUnlistedReplicas(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
     const { self, servers, findHost, clock } = this.#parts;
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
@@ -709,12 +770,12 @@ export class NodeStreams implements Streams {
     }
   }
 
-  /** For a writer with its own limits and retries. */
+  /** Creates a queue for a writer that has its own limits and retries. */
   createAppendQueue(name: string, store: StoreBatch): AppendQueue {
     return new AppendQueue(name, this.#streamParts, { store });
   }
 
-  /** Where a stream lives. Throws `not-found` or `unavailable`. */
+  /** Returns the host of a stream's leader. Throws `not-found` or `unavailable`. */
   hostOf(name: string): StreamHost {
     const { self, local, directory, findHost } = this.#parts;
     if (local?.definitionOf(name) !== undefined) return local;
@@ -729,7 +790,7 @@ export class NodeStreams implements Streams {
 
   #explainUnknown(name: string): ClusterError {
     if (this.#isKnown(name)) return partitionedError('not-found', name);
-    // After `not-found`, a consumer would go on without this partition for ever.
+    // After `not-found`, a consumer would continue without this partition forever.
     if (this.partitions.isMissing(name)) return new ClusterError('unavailable', `no node serves stream ${name} now`);
     return new ClusterError('not-found', `there is no stream ${name}`);
   }

@@ -78,7 +78,7 @@ const definitionFlags = fields({
   keyLevels: flag('--key-levels <N>', 'the first levels of a topic that choose its partition', aboveZero),
 });
 
-/** What people and tools can ask about streams and their consumers. */
+/** The CLI and HTTP operations on streams and their consumers. */
 export const operations = [
   defineGroup('stream', 'use streams: events that a node with --data keeps'),
   defineOperation({
@@ -282,7 +282,10 @@ export const operations = [
   }),
 ];
 
-/** The right for streams is no right for files. The way in checks that, because the node that answers may have an earlier release. */
+/**
+ * Rejects the streams that store files, because the permission for streams does not cover files. The node that receives
+ * the request checks this, because the node that executes it may have an older release.
+ */
 function checkNoFile<Input>(input: Input): Input {
   const named = [input, ...listIn(readField(input, 'definition'), 'sources')];
   if (named.some((one) => isFileStream(readField(one, 'stream')))) throw refuseFileStream();

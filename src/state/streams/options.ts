@@ -16,7 +16,7 @@ import {
 } from '../../config/kinds.js';
 import { retry } from '../../config/retry-field.js';
 
-/** The names of streams and consumers. */
+/** The syntax of the names of streams and consumers. */
 export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };
 
 const pattern = converted(text({ expected: 'a pattern, such as /device/**' }), (given) => {
@@ -53,7 +53,10 @@ export const retentionFields = fields({
   untilAcknowledged: boolean(),
 });
 
-/** The definition of a stream, and the fields of the kind `stream`. Definitions are compared as texts, so the order of all fields must stay. */
+/**
+ * The definition of a stream, and the fields of the kind `stream`. Definitions are compared as strings, so the order of
+ * the fields must not change.
+ */
 export const streamFields = fields({
   /** Events on these patterns are recorded as the bus delivers them. @defaultValue none: only `append` writes */
   topics: patterns,
@@ -137,5 +140,8 @@ export const consumerFields = fields({
   retryMaxMs: duration({ most: 2_000_000_000, isOld: true }),
 });
 
-/** Options of a consumer. They are stored with the consumer, and others replace them when no running program agrees with them any more. */
+/**
+ * Options of a consumer. They are stored with the consumer, and new options replace them once no running program uses
+ * the old ones.
+ */
 export interface ConsumerOptions extends Omit<Given<typeof consumerFields>, 'retryMax'> {}

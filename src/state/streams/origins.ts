@@ -7,47 +7,67 @@ import { scanLog } from './reading/log-scan.js';
 import type { StreamLeader } from './stream-leader.js';
 import type { Transfer } from './stream-host.js';
 
-/** How far a stream has the records of another log. */
+/** How far the records of an origin have been transferred to this stream. */
 export interface OriginPosition {
-  /** The next sequence of the origin that is missing here. */
+  /** The first sequence of the origin that this stream does not have yet. */
   readonly next: number;
-  /** Every record of the origin before `next` has a smaller sequence than this one here. */
+  /** The local sequence at which `next` was current. All of the origin's records before `next` are stored below it. */
   readonly seenAt: number;
 }
 
-/** No origin has this id. Its row says: every origin with a record before `seenAt` has a row too. */
+/**
+ * Key of the checkpoint row, which is not a valid origin id. The row guarantees that every origin with a record before
+ * its `seenAt` has a row of its own.
+ */
 const listedKey = '$listed';
-/** Records after which that row is written again. */
+/** Number of records after which the checkpoint row is rewritten. */
 const listedStep = 1000;
 
 /**
- * Knows which records of other logs a stream has, so that a repeated transfer stores nothing twice. The positions are stored now and then;
- * after a crash, the rest is read from the identities that the records carry. An origin is a log, or one life of a log.
+ * Tracks which records of other logs a stream has, so that a repeated transfer stores no duplicates. An _origin_ is
+ * such a log, or one generation of it.
+ *
+ * The log is the source of truth, because each transferred batch carries its origin and its sequences there. The table
+ * only holds a row for each origin as a checkpoint, which is never ahead of the log. After a crash, a position is
+ * recovered by scanning the log from that row.
  */
 export class Origins {
   readonly #leader: StreamLeader;
   readonly #log: Log;
   readonly #table: StateTable;
+  /** The positions that have been loaded, by origin. */
   readonly #positions = new Map<string, OriginPosition>();
-  /** How far a merge has brought the records of each origin. */
+  /** For each origin, the next sequence after the records that a merge has added. */
   readonly #merged = new Map<string, number>();
   readonly #loading = new Map<string, Promise<void>>();
-  /** Origins that have records and no row, each with a sequence before its first record. Complete after the survey. */
+  /**
+   * The origins that have records but no row, each with a local sequence at or before its first record. Complete once
+   * `#survey` has run.
+   */
   readonly #unlisted = new Map<string, number>();
-  /** See `listedKey`. Each start of an edge brings a new origin, and the whole log must not be read for it. */
+  /**
+   * `seenAt` of the valid checkpoint row (`listedKey`), if any. It avoids scanning the whole log for a new origin,
+   * which each start of an edge creates.
+   */
   #listedBefore: number | undefined;
-  /** What that row has as `next` if no damage has come since it was written. */
+  /**
+   * The value of `next` in a valid checkpoint row. It changes when the state store is found corrupt, which invalidates
+   * the row.
+   */
   readonly #listedMark: number;
   #surveying: Promise<void> | undefined;
   #isSurveyed = false;
 
-  /** `damageId`: that of the state store. Any row that was written before that damage may be missing. */
+  /**
+   * `damageId` identifies the last corruption of the state store. Any row that was written before it may be missing.
+   */
   constructor(leader: StreamLeader, table: StateTable, damageId: number | undefined) {
     this.#leader = leader;
     this.#log = leader.log;
     this.#table = table;
     this.#listedMark = 1 + (damageId ?? 0);
-    // The log lost its end: what it still has of each origin must be read from the records.
+    // Drop the rows that are ahead of the log, which has lost its end. Those positions must be recovered from the
+    // records.
     const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > leader.log.next);
     if (ahead.length > 0) table.delete(listedKey);
     for (const [origin] of ahead) table.delete(origin);
@@ -55,13 +75,16 @@ export class Origins {
     if (listed?.next === this.#listedMark) this.#listedBefore = listed.seenAt;
   }
 
-  /** Records of an origin could not be stored: its position is read again from what is there. */
+  /**
+   * Discards the cached position of an origin after a failed append, so that it is recovered from what was actually
+   * stored.
+   */
   doubt(origin: string): void {
     this.#positions.delete(origin);
     this.#merged.delete(origin);
   }
 
-  /** The next sequence of a log that is missing here; 1 for a new one. */
+  /** Returns the first sequence of an origin that this stream does not have yet; 1 for a new origin. */
   async next(origin: string): Promise<number> {
     if (!this.#positions.has(origin)) {
       const loading = this.#loading.get(origin) ?? this.#load(origin).finally(() => this.#loading.delete(origin));
@@ -71,7 +94,7 @@ export class Origins {
     return this.#nextOf(origin);
   }
 
-  /** The other half of a partition had these records. */
+  /** Records that a merge has added these records from the other side of a network partition. */
   merged({ log, next }: BatchOrigin): void {
     this.#note(log, this.#listedBefore ?? 1);
     this.#merged.set(log, Math.max(next, this.#merged.get(log) ?? 1));
@@ -82,12 +105,13 @@ export class Origins {
   }
 
   /**
-   * Appends what is new of a transfer, and returns the position after it. `onGap` is called for records that the origin lost. The caller waits until
-   * the log has stored it, and then calls `save`: a stored position that is ahead of the log would lose records.
+   * Appends the new records of a transfer, and returns the position after it. `onGap` is called for records that the
+   * origin has lost. The caller must wait until the log has stored them before it calls `save`, because a stored
+   * position that is ahead of the log would lose records.
    */
   async append(transfer: Transfer, onGap: (gap: GapBatch) => void): Promise<OriginPosition> {
     await this.next(transfer.log);
-    // Read again: another transfer of the same log may have come first.
+    // Read the position again, because another transfer of the same log may have come first.
     let next = this.#nextOf(transfer.log);
     if (!(transfer.from <= next)) {
       throw new ClusterError(
@@ -109,7 +133,7 @@ export class Origins {
     return position;
   }
 
-  /** Stores the position of an origin as it was when the log stored its records. */
+  /** Stores a position that `append` has returned, once the log has stored its records. */
   save(origin: string, position: OriginPosition): void {
     this.#table.put(origin, write(position));
     this.#unlisted.delete(origin);
@@ -121,12 +145,12 @@ export class Origins {
     this.#listedBefore = seenAt;
   }
 
-  /** The origin may have records from this sequence on. */
+  /** Notes that an origin without a row may have records from the local sequence `from` on. */
   #note(origin: string, from: number): void {
     if (!this.#table.has(origin)) this.#unlisted.set(origin, Math.min(from, this.#unlisted.get(origin) ?? from));
   }
 
-  /** Finds the origins without a row, once for each opening. */
+  /** Scans the log for origins without a row, once after each opening. */
   async #survey(): Promise<void> {
     if (this.#isSurveyed) return;
     const from = Math.max(this.#log.first, this.#listedBefore ?? 1);
@@ -140,9 +164,10 @@ export class Origins {
   }
 
   async #load(origin: string): Promise<void> {
-    // Records that are on their way to the disk count too.
+    // Records that are still being written count too.
     await this.#log.stored();
-    // A short survey is made for known origins too, so that the next one is short again.
+    // With a checkpoint the scan is short. Run it for known origins too, so that the checkpoint advances and the next
+    // scan is short again.
     if (!this.#table.has(origin) || this.#listedBefore !== undefined) await this.#survey();
     const unlisted = { next: 1, seenAt: this.#unlisted.get(origin) ?? this.#log.end };
     const stored = this.#table.has(origin) ? read(this.#table.get(origin)) : unlisted;
@@ -154,7 +179,7 @@ export class Origins {
   }
 }
 
-/** The batch with its identity, without the records that are here already. */
+/** Converts a transferred batch for appending: adds its origin, and drops the records that this stream already has. */
 function toNewBatch(log: string, batch: RecordBatch, next: number): NewBatch {
   const { life, timeMs } = batch;
   const known = Math.max(0, next - batch.first);

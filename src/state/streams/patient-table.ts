@@ -6,14 +6,14 @@ import type { StateTable } from '../../io/storage/state-store.js';
 const retryMs = 1000;
 
 /**
- * A table for changes that no caller waits for, such as those of timers. A change that the disk refuses can be read at once, and is written when
- * there is space. At most one change waits for each key.
+ * A table that retries failed writes, for changes that no caller waits for, such as those of timers. A change that the
+ * disk rejects is readable immediately, and is written when there is space. At most one change is pending for each key.
  */
 export class PatientTable {
   readonly #table: StateTable;
   readonly #clock: Clock;
   readonly #alarm: Alarm;
-  /** `undefined` stands for a deletion. */
+  /** The changes that are not written yet, by key. `undefined` marks a deletion. */
   readonly #waiting = new Map<string, Uint8Array | undefined>();
 
   constructor(table: StateTable, clock: Clock) {
@@ -41,7 +41,7 @@ export class PatientTable {
     this.#writeWaiting();
   }
 
-  /** Tries once more. What the disk still refuses is lost, as in a crash. */
+  /** Makes a last attempt to write. Changes that still fail are lost, as in a crash. */
   stop(): void {
     this.#alarm.stop();
     this.#writeWaiting();
@@ -55,7 +55,7 @@ export class PatientTable {
         this.#waiting.delete(key);
       }
     } catch (error) {
-      // The storage reports a disk that is full or fails.
+      // The storage layer already reports a full or failing disk.
       if (!(error instanceof ClusterError)) throw error;
       this.#alarm.set(this.#clock.now() + retryMs);
     }

@@ -4,8 +4,9 @@ import { readDefinition, textOf } from './definition.js';
 import type { KeptDefinition } from './keeping.js';
 
 /**
- * What `define` makes of a stream that exists: it records and keeps what either definition asks for. No field ever goes back, so versions of a
- * program cannot change it to and fro. `copies` and `strict` are left out where the stream keeps its values, see `resolveKeeping`.
+ * Merges a definition into that of an existing stream, as `define` does. The result records and retains whatever either
+ * of them requests. No field is ever lowered, so two versions of a program cannot change it back and forth. `copies`
+ * and `strict` are omitted where the stream keeps its values; see `resolveKeeping`.
  */
 export function raiseDefinition(known: KeptDefinition, given: StreamDefinition): KeptDefinition {
   const copies = (given.copies ?? 0) >= (known.copies ?? 1) ? given.copies : undefined;
@@ -17,7 +18,7 @@ export function raiseDefinition(known: KeptDefinition, given: StreamDefinition):
       topics: unite(known.topics, given.topics),
       sources: unite(known.sources, given.sources),
       retention: known.retention && raiseRetention(known.retention, given.retention ?? {}),
-      // Each choice gives up something: old records, or new ones.
+      // Neither value is safer: one loses old records, and the other new ones.
       whenFull: known.whenFull,
       sync: isStrict ? 'always' : (['always', 'interval', 'never'] as const).find((one) => syncs.has(one)),
       copies,
@@ -27,7 +28,7 @@ export function raiseDefinition(known: KeptDefinition, given: StreamDefinition):
   return { ...raised, ...withoutUndefined({ partition: known.partition }) };
 }
 
-/** The fields in which a stream is not as a program defines it. */
+/** Returns the names of the fields in which a stream differs from the definition that a program gives. */
 export function listOtherFields(kept: StreamDefinition, given: StreamDefinition): readonly string[] {
   const keeping = { copies: kept.copies ?? 1, strict: kept.strict ?? false };
   const there = { ...kept, ...keeping };
@@ -41,7 +42,10 @@ function unite<Item>(known: readonly Item[] = [], given: readonly Item[] = []): 
   return [...known, ...given.filter((item) => !texts.has(textOf(item)))];
 }
 
-/** A limit that is left out stays, or a program that only names the stream would let it fill the disk. */
+/**
+ * Raises each limit to the larger value. An omitted limit stays in place, or a program that only names the stream would
+ * let it fill the disk.
+ */
 function raiseRetention(known: StreamRetention, given: StreamRetention): StreamRetention {
   const raise = (name: 'ageMs' | 'bytes' | 'events' | 'eventsPerTopic'): number | undefined =>
     known[name] === undefined ? undefined : Math.max(known[name], given[name] ?? 0);

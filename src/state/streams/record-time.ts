@@ -1,7 +1,7 @@
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { Log } from '../../io/storage/log.js';
 
-/** Returns when the first record from a sequence on was stored; `undefined` when there is none. */
+/** Returns the time of the first record at or after the sequence `from`; `undefined` if there is none. */
 export async function findRecordTime(log: Log, from: number): Promise<number | undefined> {
   const reader = log.read(from);
   try {

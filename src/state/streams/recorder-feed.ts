@@ -2,26 +2,29 @@ import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js
 import { awaitedHandler, reportsFailures } from '../../cluster/bus/bypass.js';
 import type { WriteTiming } from '../../io/storage/log.js';
 
-/** Takes the events for a stream. */
+/** The receiver of the bus events that a stream records. */
 export interface FeedSink {
   /** Resolves when the event is stored. The sink reports a failure itself, because the bus does not log it. */
   readonly record: (event: BusEvent, timing: WriteTiming) => Promise<void> | undefined;
-  /** Events are missing since this time, or since now. */
+  /** Reports that events are missing since this time, by default since now. */
   readonly miss: (sinceMs?: number) => void;
 }
 
-/** A subscription that began before this node was the leader of its stream. */
+/** A subscription that started before this node became the leader of its stream. */
 export interface EarlyFeed {
-  /** Says whether it has every event that the earlier leader has not stored. */
+  /** True if the feed has every event that the previous leader has not stored. */
   readonly isComplete: boolean;
-  /** Gives the sink the events that have waited, and all later ones. */
+  /** Passes the buffered events, and all later ones, to the sink. */
   attach(sink: FeedSink): RecorderFeed;
 }
 
-/** Events that wait for the disk. More are dropped and become a gap. */
+/** Maximum number of events that wait for the disk. Further ones are dropped, and recorded as a gap. */
 const queueMax = 65_536;
 
-/** The subscription of a stream. Its sink changes during a handover, so that no event falls between two subscriptions. */
+/**
+ * The bus subscription of a stream. A handover replaces its sink instead of subscribing again, so that no event falls
+ * between two subscriptions.
+ */
 export class RecorderFeed {
   sink: FeedSink;
   readonly subscription: BusSubscription;

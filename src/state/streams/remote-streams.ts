@@ -23,14 +23,20 @@ import type {
 import { PushQueue } from '../../base/collections/push-queue.js';
 import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
-/** Chunks that may be on their way to a reader: 512 KiB. */
+/** Flow control credit of a reader, in chunks: 512 KiB in total. */
 const chunksAhead = 2;
-/** Messages of a leader that may be on their way to a member. The member's own credit limits the events in them. */
+/**
+ * Flow control credit for a leader's messages to a consumer's member. The member's own credit limits the events in
+ * them.
+ */
 const messagesAhead = 64;
-/** A leader that has not read packed records gets this number of appends in the old form. It may have been upgraded by then. */
+/**
+ * Number of appends that use the old, unpacked format after a leader has ignored packed records. Packing is then tried
+ * again, because the leader may have been upgraded.
+ */
 const plainCalls = 1000;
 
-/** The streams that live on another node. */
+/** The RPC client for the streams that another node leads. */
 export class RemoteStreams implements StreamHost {
   readonly #client: ServiceClient<StreamMethods>;
   readonly #node: string;
@@ -47,7 +53,7 @@ export class RemoteStreams implements StreamHost {
     { beatOf, isBrief, isRetried }: AppendWishes = {},
   ): Promise<readonly AppendResult[]> {
     const options = { node: this.#node, [retriedByCaller]: isRetried };
-    // A lone record gains nothing, and it may be too large to copy it once more.
+    // Packing gains nothing for a single record, which may also be too large to copy once more.
     if (records.length > 1 && this.#plainCallsLeft === 0) {
       const packed = packRecords(records);
       const results = await this.#ask(this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options));
@@ -126,7 +132,10 @@ export class RemoteStreams implements StreamHost {
     return this.#client.whenKnown(undefined, { node: this.#node });
   }
 
-  /** A node that is starting has a link before it has the service. Only a `not-found` from its handler says something about a stream. */
+  /**
+   * Converts a missing service into `unavailable`, because a starting node has a link before it has the service. Only a
+   * `not-found` from its handler says something about a stream.
+   */
   async #ask<T>(answer: Promise<T>): Promise<T> {
     try {
       return await answer;
@@ -158,12 +167,12 @@ export class RemoteChunks implements ChunkSource {
   }
 
   close(): void {
-    // It only cancels the call; there is nothing to learn from its end.
+    // This only cancels the call, so its result does not matter.
     this.#chunks.return?.().catch(() => undefined);
   }
 }
 
-/** This program's side of a consumer on another node. */
+/** The local side of a member of a consumer whose stream is led by another node. */
 class RemoteMember implements MemberPort {
   readonly messages: PushQueue<MemberMessage> = new PushQueue();
   readonly #sink: MemberSink;
@@ -179,7 +188,10 @@ class RemoteMember implements MemberPort {
     this.messages.push(message);
   }
 
-  /** Resolves when the leader has accepted the member; then its messages arrive until the end. */
+  /**
+   * Resolves when the leader has accepted the member. Its further messages are handled in the background until the call
+   * ends.
+   */
   async run(answers: AsyncIterable<LeaderMessage>): Promise<void> {
     const iterator = answers[Symbol.asyncIterator]();
     const first = await iterator.next();

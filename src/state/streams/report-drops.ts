@@ -14,7 +14,7 @@ export function reportMissingFiles(log: Log, stream: string, concerns: Concerns)
   });
 }
 
-/** Returns logs for streams that raise a warning when a full disk makes them delete records. */
+/** Wraps the logs of streams, so that they raise a warning when a full disk makes them delete records. */
 export function reportDrops(logs: Logs, concerns: Concerns): Logs {
   const report = (log: string, next: number): void => {
     concerns.raise({

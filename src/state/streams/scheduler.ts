@@ -11,7 +11,6 @@ import type { BusApi } from '../../cluster/bus/api.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { StateStore, StateTable } from '../../io/storage/state-store.js';
 
-/** What a scheduler needs. */
 export interface SchedulerParts {
   readonly self: string;
   readonly store: StateStore;
@@ -21,28 +20,30 @@ export interface SchedulerParts {
   readonly logger: Logger;
 }
 
-/** An event that waits for its time. */
+/** An event that is scheduled for a later time. */
 export interface LaterEvent {
   readonly topic: string;
   readonly value: unknown;
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Events that may wait at one node. */
+/** Maximum number of scheduled events on one node. */
 export const scheduledMax = 100_000;
-/** Longest wait of one timer. The wall clock may change, so it is read again at least this often. */
+/** Longest delay of one timer. The wall clock may change, so it is read again at least this often. */
 export const lookMs = 60_000;
 
 /**
- * Publishes events at a later time, by the wall clock. They are stored, so they survive a restart; those whose time came while the node was away are
- * published when it is back. One timer serves all.
+ * Publishes events at a later time, by the wall clock. The events are stored, so they survive a restart. Those that
+ * became due while the node was down are published when it is back. One timer serves all events.
  */
 export class Scheduler {
   readonly #parts: SchedulerParts;
   readonly #table: StateTable;
-  /** The same table, for the timer: an event is published at its time even if the disk is full. */
+  /**
+   * A view of `#table` that retries failed deletions, so that an event is published on time even if the disk is full.
+   */
   readonly #patientTable: PatientTable;
-  /** The keys of the table. */
+  /** The keys of the table, by due time. A key consists of the due time and a counter. */
   readonly #waiting = new TimerQueue<string>();
   #lastNumber = 0;
   #isStopped = false;
@@ -94,7 +95,10 @@ export class Scheduler {
     this.#setTimer();
   }
 
-  /** A crash between both steps repeats the event after the restart; the other order would lose it. */
+  /**
+   * Publishes an event, and then deletes it. A crash in between repeats the event after the restart; the other order
+   * would lose it.
+   */
   #publish(key: string): void {
     const { bus, codec, logger } = this.#parts;
     const { topic, encoded, headers } = readLaterEvent(this.#table.get(key) ?? new Uint8Array(0));
@@ -107,7 +111,7 @@ export class Scheduler {
   }
 }
 
-/** Throws `invalid-value`. */
+/** Encodes a scheduled event for storage. Throws `invalid-value`. */
 export function laterEventToBytes(
   event: LaterEvent,
   { self, codec }: Pick<SchedulerParts, 'self' | 'codec'>,
@@ -131,7 +135,7 @@ export function readLaterEvent(bytes: Uint8Array): Omit<LaterEvent, 'value'> & {
   return { topic, headers: head?.headers ?? {}, encoded: reader.rest() };
 }
 
-/** Puts the keys of events into the order in which they were made. */
+/** Sorts the keys of events into the order in which they were scheduled. */
 export function sortKeys(keys: readonly string[]): readonly string[] {
   return keys.toSorted((a, b) => numberOf(a) - numberOf(b));
 }

@@ -27,7 +27,6 @@ import type {
 } from './copies/copy-peer.js';
 import { markerWaitMs } from './copies/recording-handover.js';
 
-/** What replicated streams take from their node. */
 export interface CopiesDeps extends Omit<
   CopyParts,
   'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles' | 'startedAtMs'
@@ -54,11 +53,14 @@ const copyContract = defineService('scalebus.stream-copies', {
   },
 });
 
-/** The first step of a merge reads everything that the leader has written since the fork. */
+/**
+ * Timeout of a merge call. It is long, because the first step of a merge reads everything that the leader has written
+ * since the fork.
+ */
 const mergeMs = 30_000;
 const fileWarningMs = 86_400_000;
 
-/** Lets this node keep replicas of streams, and be the leader of such streams. */
+/** Starts stream replication, so that this node can hold replicas and lead replicated streams. */
 export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
   const client = rpc.client(copyContract);
   const peer = (node: string, timeoutMs = answerMs): CopyPeer => {
@@ -108,7 +110,10 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
   return copies;
 }
 
-/** Nodes of every release serve this call. A member that does not answer may still have published its marker. */
+/**
+ * Makes every member publish a marker event on `topic`, through a call that every release serves. Returns all members,
+ * because one that does not respond may still have published its marker.
+ */
 async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
   const value = { level: 'debug', text: 'a stream changes its leader', timeMs };
   const message = { topic, value, headers: { [traceTopicHeader]: '' } };

@@ -47,7 +47,10 @@ export interface RunningStreams {
   stop(): Promise<void>;
 }
 
-/** Opens the streams that live on this node, and serves them to other nodes. Without a data directory, streams live on other nodes only. */
+/**
+ * Opens the streams that are stored on this node, and serves them to other nodes. A node without a data directory only
+ * uses the streams of other nodes.
+ */
 export async function start(host: FeatureHost<StreamsHostOptions>): Promise<RunningStreams> {
   const { name: self, environment, storage } = host;
   const { bus, rpc, membership, streamTable } = host.clusterParts;
@@ -72,7 +75,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     isStarting: () => isStarting,
   });
   const { local } = streams;
-  // Before the logs are opened, which takes time: older nodes take a missing service for proof that their stream was removed.
+  // Register the service before opening the logs, which takes time. Older releases treat a missing service as proof
+  // that their stream was removed.
   if (local !== undefined) {
     const handlers = { ...streamHandlers(local, durablePublisherOf(host)), whenKnown: () => streams.whenKnown() };
     rpc.register(streamContract, handlers, { id: 'node' });
@@ -120,7 +124,10 @@ function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['s
   return owners.wrap(reportDrops(logs, concernsOf(host)));
 }
 
-/** With replication, each node helps to keep the events of `publishAt`, from the first such event in the cluster on. */
+/**
+ * Starts the replicated scheduler for `publishAt`. A node joins its placement role only once the cluster has had a
+ * scheduled event.
+ */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
   const { name: self, environment, storage, stopAsked } = host;
   const { clock, logger, secrets } = environment;
@@ -131,7 +138,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
   const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });
   const join = (): void => (stopAsked.cancelled ? undefined : scheduler.join());
   if (hasStoredRole(storage.state, laterRole)) join();
-  // Placement reads the same row first.
+  // Join after this turn, so that placement has processed the same table row first.
   stopAsked.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
   return scheduler;
 }

@@ -1,6 +1,9 @@
 import { begun, ClusterError } from '../../base/errors.js';
 
-/** Waits until a change that was made already is stored. If that fails, the change may still take effect, and the error says so. */
+/**
+ * Waits until a change that is already applied is durable. If that fails, the change may still take effect, so the
+ * error marks the outcome as unknown.
+ */
 export function storedOrUnknown(stored: Promise<unknown>): Promise<unknown> {
   return stored.catch((error: unknown) => {
     throw begun(ClusterError.from(error, 'disk-failed'));
