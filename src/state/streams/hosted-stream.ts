@@ -373,7 +373,10 @@ export class HostedStream {
     this.leader.refuse(error);
   }
 
-  /** Waits up to `timeoutMs` for the consumers to finish their deliveries in flight. */
+  /**
+   * Stops all deliveries before `stop`, and waits up to `timeoutMs` for the members of consumers to settle their
+   * events.
+   */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.finishDeliveries(timeoutMs)));
   }

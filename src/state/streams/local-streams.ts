@@ -72,7 +72,7 @@ const quickCopyBytes = 1024 * 1024;
  *
  * - _Opening_ (`#opening`), and then _open_ (`#streams`).
  * - _Retired_ (`#retired`): it has lost a conflict with another leader, and is handing its records over.
- * - _Closed_ (`closed`): opening or deleting it has failed on the disk, and is retried.
+ * - _Closed_ (`closed`) for a change or a removal. If the disk fails, that step is retried.
  *
  * A replicated stream is managed by `#copies`, which calls `host` and `unhost` when this node gains and loses the
  * leadership.
@@ -131,7 +131,10 @@ export class LocalStreams implements StreamHost {
     return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
   }
 
-  /** Waits up to `timeoutMs` for all consumers to finish their deliveries in flight. */
+  /**
+   * Stops all deliveries before `stop`, and waits up to `timeoutMs` for the members of consumers to settle their
+   * events.
+   */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#streams.values(), (stream) => stream.finishDeliveries(timeoutMs)));
   }

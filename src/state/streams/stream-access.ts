@@ -13,13 +13,13 @@ import type {
   Streams,
 } from './api.js';
 
-/** A value for a stream. */
+/** A request to append a value to a stream. */
 export interface AppendRequest extends AppendOptions {
   readonly stream: string;
   readonly value: unknown;
 }
 
-/** What a guest reads. A time is given in milliseconds since 1970. */
+/** A guest's request to read a stream. Times are in milliseconds since 1970. */
 export interface StreamQuery {
   readonly stream: string;
   readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: number };
@@ -28,17 +28,20 @@ export interface StreamQuery {
   readonly untilNow?: boolean;
 }
 
-/** One step of reading. */
+/** One item of a read: an event or a gap. */
 export type StreamItem = { readonly event: StreamEvent } | { readonly gap: StreamGap };
 
-/** Names a consumer and its new position. */
+/** A request to move a consumer to a new position. */
 export interface ConsumerReset {
   readonly stream: string;
   readonly consumer: string;
   readonly from: NonNullable<StreamQuery['from']>;
 }
 
-/** The built-in service for guests that use streams. Every node serves it, wherever the streams live. */
+/**
+ * The built-in service through which guests, such as the command line, use streams. Every node serves it, wherever the
+ * streams are stored.
+ */
 export const streamAccessContract = defineService('scalebus.stream-access', {
   version: '1.0.0',
   methods: {
@@ -52,17 +55,19 @@ export const streamAccessContract = defineService('scalebus.stream-access', {
   },
 });
 
-/** A removed stream that a resource declares. */
+/**
+ * The result of removing a stream that a resource declares. `isBack` is true if the resource has already recreated it.
+ */
 type DeclaredStream = { readonly isBack: boolean };
 
-/** What a node adds to the removal of a stream. */
+/** The checks that a node adds around the removal of a stream. */
 interface RemovalChecks {
-  /** Only for a removal that is not confirmed. */
+  /** Rejects if the stream is still in use. It is called only if the removal is not confirmed with `yes`. */
   readonly refuseUsed: (stream: string) => Promise<void>;
   readonly findDeclared: (stream: string) => Promise<DeclaredStream | undefined>;
 }
 
-/** Serves guests with the streams of a node. */
+/** Implements `streamAccessContract` with the streams of a node. */
 export function streamAccessHandlers(
   streams: Streams,
   checks?: RemovalChecks,
@@ -72,7 +77,7 @@ export function streamAccessHandlers(
     info: async ({ stream: name }) => (await streams.open(name)).info(),
     define: async ({ stream: name, definition }) => {
       checkPatternCount(definition);
-      // A sum of definitions could pass the limits that each of them was checked for.
+      // Use `exact`, because merged definitions could exceed the limits that each of them was checked against.
       return (await streams.define(name, definition, { exact: true })).info();
     },
     remove: async ({ stream: name, yes }) => {
@@ -86,7 +91,10 @@ export function streamAccessHandlers(
   };
 }
 
-/** Throws `too-large` if a definition or a query from outside has too many patterns and sources, and `invalid-topic`. Stored definitions have no such limit. */
+/**
+ * Validates the patterns of an external definition or query. Throws `too-large` if it has too many patterns and
+ * sources, or `invalid-topic`. Stored definitions have no such limit.
+ */
 export function checkPatternCount(given: unknown): void {
   const sources = listIn(given, 'sources');
   const own = listIn(given, 'topics').length + sources.length;
@@ -96,19 +104,19 @@ export function checkPatternCount(given: unknown): void {
   limitPatterns(patterns.filter((pattern) => typeof pattern === 'string'));
 }
 
-/** A field of an unchecked value, if it is a list. */
+/** Returns a field of an unvalidated value if it is an array, and otherwise an empty array. */
 export function listIn(value: unknown, name: string): readonly unknown[] {
   const found = readField(value, name);
   return Array.isArray(found) ? found : [];
 }
 
-/** Gaps come in their place between the events. */
+/** Reads a stream, and yields each gap at its position between the events. */
 async function* readItems(streams: Streams, name: string, options: ReadOptions): AsyncGenerator<StreamItem, undefined> {
   checkPatternCount(options);
   const gaps: StreamGap[] = [];
   const opened = await streams.open(name);
   for await (const event of opened.read({ ...options, onGap: (gap) => gaps.push(gap) })) {
-    // Events and gaps of one chunk are known together.
+    // All gaps of a chunk are reported before its events are yielded, so interleave them by sequence.
     while (gaps[0] !== undefined && (gaps[0].from <= event.sequence || gaps[0].partition !== event.partition)) {
       yield { gap: gaps.shift() ?? gaps[0] };
     }

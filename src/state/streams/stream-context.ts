@@ -19,22 +19,28 @@ import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 import type { StreamOwners } from './stream-owners.js';
 
-/** What streams on this node are built on. */
+/** The dependencies of the streams that this node leads. */
 export interface LocalStreamsParts {
   /** The name of this node. */
   readonly self: string;
   readonly logs: Logs;
-  /** Missing where streams run without a node. */
+  /** The link between streams and resources. `undefined` where streams run without a node. */
   readonly owners?: StreamOwners;
   readonly store: StateStore;
   readonly bus: BusApi;
   /** The name that recorded events carry, when this node is an edge. */
   readonly edge: string | undefined;
-  /** At an edge: holds what the hub may still need. Called for each log before anything is deleted from it. */
+  /**
+   * At an edge: protects the records that the hub may still need. Called for each log before anything is deleted from
+   * it.
+   */
   readonly hold?: (log: Log) => void;
-  /** The leader of a stream; `undefined` for an unknown one. Throws `unavailable` while it is away. */
+  /**
+   * Returns the leader of a stream, or `undefined` for an unknown stream. Throws `unavailable` while the leader is
+   * offline.
+   */
   readonly findLeader: (stream: string) => StreamHost | undefined;
-  /** Tells the other nodes what lives here. */
+  /** Announces this node's streams to the other nodes. */
   readonly directory: StreamDirectory;
   readonly codec: Codec;
   readonly clock: Clock;
@@ -43,17 +49,17 @@ export interface LocalStreamsParts {
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
   readonly concerns: Concerns;
-  /** The replicas of a stream that is defined without its own. */
+  /** Returns the replication factor of a stream whose definition has none. */
   readonly usualCopies?: () => Copies | undefined;
-  /** Only with replication. */
+  /** The durable publisher. Set only with replication. */
   readonly sinks?: Sinks | undefined;
-  /** Without it, the number of streams has no limit. */
+  /** Measures the heap. Without it, the number of streams has no limit. */
   readonly readHeap?: (() => HeapReading) | undefined;
-  /** True until the node has looked at all streams in its data folder. */
+  /** Returns true until the node has scanned all streams in its data directory. */
   readonly isStarting?: () => boolean;
 }
 
-/** What every stream of a node uses. */
+/** The dependencies that all stream handles of a node share. */
 export interface NodeStreamParts {
   readonly bus?: Pick<BusApi, 'tracing'> | undefined;
   readonly contexts?: NodeContexts | undefined;
@@ -67,62 +73,68 @@ export interface NodeStreamParts {
   readonly concerns: Concerns;
   readonly decoder: ValueDecoder;
   readonly turns: AloneTurns;
-  /** The bytes of the heap at which the process ends. */
+  /** The heap size at which the process runs out of memory. */
   readonly heapLimitBytes?: number | undefined;
-  /** Only if the node knows its heap. */
+  /** The memory budget of readers. Set only if the heap limit is known. */
   readonly readingCapacity?: ReadingCapacity | undefined;
-  /** The leader of a stream. Throws `unavailable` while it is away. */
+  /** Returns the leader of a stream. Throws `unavailable` while it is offline. */
   readonly hostOf: (stream: string) => StreamHost;
-  /** The name of that leader, also while it is away. */
+  /** Returns the name of a stream's leader, even while it is offline. */
   readonly leaderOf: (stream: string) => string | undefined;
-  /** True while a member does not answer on its link, although others do. */
+  /** Returns true while a member does not respond on its link, although others do. */
   readonly isSilent: (node: string) => boolean;
-  /** True for a stream whose leader can change. */
+  /** Returns true for a replicated stream, whose leader can change. */
   readonly hasCopies: (stream: string) => boolean;
-  /** True for a stream that can have two leaders in a partition. */
+  /** Returns true for a stream that can have two leaders in a network partition. */
   readonly canMerge: (stream: string) => boolean;
 }
 
-/** Where a leader keeps consumers and positions. */
+/** The store for a leader's consumers and positions. */
 export type StreamState = Pick<StateStore, 'table' | 'stored'>;
 
-/** What the leader of a replicated stream works with. */
+/** The storage on which the leader of a replicated stream works. */
 export interface CopiedStorage {
-  /** Its `stored` and its readers wait for the followers. So does `stored` of the state. */
+  /**
+   * The replicated view of the log. Its readers and its `stored` wait for the followers, and so does `stored` of
+   * `state`.
+   */
   readonly log: Log;
   readonly state: StreamState;
-  /** Reads like `log`, but waits at damaged records while a node that may have them is away. */
+  /** Reads like `log`, but waits at corrupt records while a node that may have them is offline. */
   readonly patientLog: Pick<Log, 'read'>;
-  /** The log of this node alone. */
+  /** The local log, without waiting for followers. */
   readonly ownLog: Log;
-  /** Nodes that have the records that were confirmed last. */
+  /** Returns the number of nodes that have the most recently confirmed records. */
   readonly copies: () => number;
-  /** The nodes with a complete replica. */
+  /** Returns the followers that have every confirmed record. */
   readonly copyNodes: () => readonly string[];
-  /** Rejects if the stream is strict, and another node may have given receipts. */
+  /** Rejects if the stream is strict, and another node may have issued receipts. */
   readonly checkLeader: () => Promise<void>;
-  /** This node has just defined the stream, so it has missed no events. */
+  /** True if this node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;
-  /** What the last leader has left to this node for recording. */
+  /** Returns the subscription that this node started for a handover from the previous leader, if any. */
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }
 
-/** An unreplicated stream that gets followers. */
+/** An unreplicated stream that is being converted to a replicated one. */
 export interface AdoptedStream {
   readonly stream: string;
-  /** The id of its log, which it keeps. */
+  /** The id of its log, which does not change. */
   readonly id: string;
   readonly definition: StreamDefinition;
   readonly createdMs: number;
 }
 
-/** Keeps the files of replicated streams, and decides when this node is their leader. */
+/** Manages the files of replicated streams, and decides when this node is their leader. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
-  /** True if this node has noted the removal of the stream with this id. */
+  /** Returns true if this node has recorded the removal of the stream with this id. */
   isRemoved(id: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
-  /** Makes a replicated stream of one without. `release` closes that one, and returns what must be stored together with the new row. */
+  /**
+   * Converts an unreplicated stream to a replicated one. `release` closes the unreplicated stream, and returns the
+   * changes that must be stored together with the new row.
+   */
   adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
   redefine(stream: string, definition: StreamDefinition): Promise<void>;
   remove(stream: string): Promise<void>;

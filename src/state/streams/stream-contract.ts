@@ -3,14 +3,17 @@ import type { ConsumerInfo, StreamDefinition } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.js';
 
-/** A receipt, or the code, the text and the `details.reason` of an error: errors are no data. */
+/**
+ * The wire form of an `AppendResult`. An error cannot be encoded as data, so it is sent as its code, its message and
+ * `details.reason`.
+ */
 export type SentResult =
   | Extract<AppendResult, { readonly sequence: number }>
   | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean; readonly reason?: string };
 
 /**
- * What a member sends to the leader of its consumer. The first message joins. `settled` is the last one of a member that leaves with `isSettled`,
- * see `MemberPort.leave`; earlier releases ignore it.
+ * A message from a member of a consumer to the stream's leader. The first one is `join`. `settled` is the last one of a
+ * member that leaves with `isSettled` (see `MemberPort.leave`); older releases ignore it.
  */
 export type MemberMessage =
   | { readonly kind: 'join'; readonly request: ConsumerRequest }
@@ -18,7 +21,7 @@ export type MemberMessage =
   | { readonly kind: 'settle'; readonly number: number; readonly settlements: readonly Settlement[] }
   | { readonly kind: 'settled' };
 
-/** What the leader sends to a member. `stored` answers the `settle` of this number. */
+/** A message from the leader to a member. `stored` is the response to the `settle` with this number. */
 export type LeaderMessage =
   | { readonly kind: 'joined' }
   | {
@@ -29,31 +32,37 @@ export type LeaderMessage =
     }
   | { readonly kind: 'stored'; readonly number: number };
 
-/** See `StreamHost.append`. */
+/** The wire form of a call to `StreamHost.append`. */
 interface SentAppend {
   readonly stream: string;
   readonly records: readonly NewRecord[];
-  /** In place of `records`, see `packRecords`. A leader that cannot read it stores nothing and gives no results, and so do earlier releases. */
+  /**
+   * A compact replacement for `records`; see `packRecords`. A leader that cannot read it, such as an older release,
+   * stores nothing and returns no results.
+   */
   readonly packed?: Uint8Array;
-  /** Earlier releases neither send nor read it. */
+  /** The node on whose beat the records were batched. Older releases neither send nor read it. */
   readonly beatOf?: string | undefined;
-  /** If all records are stored, the only result is the receipt of the last one. Earlier releases ignore it, and send all receipts. */
+  /**
+   * If set and all records are stored, the only result is the receipt of the last one. Older releases ignore it, and
+   * send all receipts.
+   */
   readonly isBrief?: boolean | undefined;
 }
 
-/** Records of another log for a stream. */
+/** The wire form of a `Transfer`: records of another log for a stream. */
 export interface SentTransfer {
   readonly stream: string;
   readonly log: string;
-  /** The stream must have everything of that log before this sequence. */
+  /** The stream must already have all records of that log before this sequence. */
   readonly from: number;
   readonly chunk: Uint8Array;
 }
 
-/** The methods by which nodes use streams that live on another node. */
+/** The methods by which nodes use the streams that another node leads. */
 export type StreamMethods = typeof streamContract.methods;
 
-/** The internal service of nodes that keep streams. */
+/** The internal service of every node that stores streams. */
 export const streamContract = defineService('scalebus.streams', {
   version: '1.0.0',
   methods: {

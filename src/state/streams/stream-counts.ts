@@ -2,11 +2,11 @@ import type { LogBatch } from '../../io/storage/log.js';
 
 /** Counts what happened to the records of one stream since its leader opened it. */
 export class StreamCounts {
-  /** Records that readers got. */
+  /** Records delivered to readers. */
   read = 0;
   /** Records that readers and consumers did not get, because the disk lost them or they were deleted first. */
   missed = 0;
-  /** Times for which the stream says that events are missing. */
+  /** Gap records written, each for a period in which events are missing. */
   gaps = 0;
 
   addRead(batches: readonly LogBatch[]): void {

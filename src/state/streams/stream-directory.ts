@@ -11,75 +11,92 @@ import { textOf } from './definition.js';
 import { type KeptPartition, partitionOf, toEarlier } from './keeping.js';
 import type { PatientTable } from './patient-table.js';
 
-/** Where a node remembers the leaders that it saw. */
+/** The store in which a node remembers the last known leader of each stream. */
 type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
 
-/** What a leader says about the followers of its stream. */
+/** The followers of a stream, as its leader announces them. */
 export interface CopyNames {
-  /** Set while the stream has all its followers: the first of them, or the leader if it needs none. Other nodes may then delete theirs. */
+  /**
+   * Set while the stream has all its replicas: the first follower, or the leader if it needs none. Other nodes may then
+   * delete their replicas.
+   */
   readonly copy?: string | undefined;
-  /** The nodes that have every confirmed record. Earlier releases have only `copy`. */
+  /** The followers that have every confirmed record. Older releases have only `copy`. */
   readonly copies?: readonly string[];
 }
 
-/** True if the stream has all its replicas, and this node is none of them. */
+/** Returns true if the stream has all its replicas, and `node` is not one of them. */
 export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean {
   return copy !== undefined && copy !== node && !copies.includes(node);
 }
 
-/** What a node that can keep replicas says about itself. */
+/** The announcement of a node that can hold replicas. */
 export interface DataOffer {
-  /** Its option `copies`. */
+  /** The node's replication option (`copies`). */
   readonly copies: CopiesOption | undefined;
-  /** It stops soon, and takes no new replica. */
+  /** True if the node is about to stop, and accepts no new replicas. */
   readonly isLeaving: boolean;
 }
 
-/** A node that can keep replicas. */
+/** A node that can hold replicas. */
 export interface DataNode extends NodeId, DataOffer {
-  /** False for an earlier release, which knows no third replica and no change of `copies` or `strict`. */
+  /** False for an older release, which supports neither a third replica nor a change of `copies` or `strict`. */
   readonly isCurrent: boolean;
 }
 
-/** Where a stream lives, as far as this node knows. */
+/** The leader, followers and definition of a stream, as far as this node knows. */
 export interface StreamPlace extends CopyNames {
   /** The leader. */
   readonly home: string;
   readonly definition: StreamDefinition;
-  /** When the leader made it, by its wall clock: of two leaders the older one keeps the stream. */
+  /**
+   * When the stream was created, by the wall clock of its leader. In a conflict between two leaders, the older stream
+   * wins.
+   */
   readonly createdMs: number;
-  /** For a replicated stream: of two leaders the one with the higher term goes on. */
+  /**
+   * The leader's term, set only for a replicated stream. Between two leaders of the same stream, the higher term wins.
+   */
   readonly term?: number;
 }
 
-/** A partition of a stream, and where it lives. */
+/** A partition of a stream, with its leader and followers. */
 export interface PlacedPartition {
   readonly name: string;
   readonly partition: KeptPartition;
   readonly place: StreamPlace & { readonly present: boolean };
 }
 
-/** The row of a node that can keep replicas. */
+/** Key of the row that announces a node that can hold replicas. */
 const dataRow = '$data';
-/** With the name of a stream, the row of a node that is its preferred leader. */
+/** Key prefix of the row that announces a preferred leader. The stream's name follows it. */
 const preferredRow = '$wish ';
 
 /**
- * Knows the leader of each stream. Leaders write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
- * so that a restarted node does not take the place of a leader that is away;
- * others remember it until they stop.
+ * Tracks the leader of each stream. Every leader writes a row for each of its streams into a table that is replicated
+ * to all nodes. Rows whose key begins with `$` describe the node itself: whether it can hold replicas, and which
+ * streams it prefers to lead.
+ *
+ * A leader is _present_ while its row is in that table. If several nodes claim one stream, `isBefore` picks the winner.
+ *
+ * A node also remembers the last leader that it has seen, so that nobody creates a stream again while its leader is
+ * offline. With a data directory this is persisted, and otherwise it lasts until the node stops.
  */
 export class StreamDirectory {
-  /** Grows when `dataNodes` or the preferred leaders may have changed. */
+  /** Incremented when `dataNodes` or the preferred leaders may have changed. */
   nodesRevision = 0;
   readonly #self: string;
   readonly #table: SharedTable;
   readonly #memory: PlaceMemory;
   readonly #unlisten: Unlisten;
+  /** The streams that this node claims to lead. */
   readonly #own = new Map<string, StreamPlace>();
-  /** The place that the memory was last compared with. */
+  /** The place that was last compared with `#memory`, by stream, so that the comparison is not repeated. */
   readonly #compared = new Map<string, StreamPlace>();
-  /** The leaders that are present, until a row of their stream changes. Each batch of records asks for its leader. */
+  /**
+   * Cache of the present leaders, invalidated when a row of their stream changes. The leader is looked up for each
+   * batch of records.
+   */
   readonly #found = new Map<string, StreamPlace & { readonly present: true }>();
   readonly #preferredHere = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
@@ -97,14 +114,15 @@ export class StreamDirectory {
       }
       this.#found.delete(change.key);
       const place = this.find(change.key);
-      // The leader is there and has removed it. A replicated stream may only be moving.
+      // The leader is running and has deleted its row, so the stream was removed. A replicated stream may only be
+      // changing its leader.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
         this.forgetLeader(change.key);
       }
     });
   }
 
-  /** The leader that is present, else the one that is remembered. Of several, the one that keeps the stream. */
+  /** Returns the present leader of a stream, or else the remembered one. If several are present, returns the winner. */
   find(name: string): (StreamPlace & { readonly present: boolean }) | undefined {
     const known = this.#found.get(name);
     if (known !== undefined) return known;
@@ -120,7 +138,7 @@ export class StreamDirectory {
     return remembered === undefined ? undefined : { ...remembered, present: false };
   }
 
-  /** The partitions of a stream that this node knows, in their order. */
+  /** Returns the known partitions of a stream, in index order. */
   findPartitions(group: string): readonly PlacedPartition[] {
     const found: PlacedPartition[] = [];
     for (let index = 0; index < (found[0]?.partition.count ?? partitionsMax); index += 1) {
@@ -132,13 +150,13 @@ export class StreamDirectory {
     return found;
   }
 
-  /** The leader that `find` gives, and its followers. */
+  /** Returns the names of a stream's leader and followers. */
   replicasOf(name: string): readonly string[] {
     const place = this.find(name);
     return place === undefined ? [] : [...new Set([place.home, place.copy ?? place.home, ...(place.copies ?? [])])];
   }
 
-  /** Every present node that says it is the leader, this one included. */
+  /** Yields the claim of every present node, including this one, that says it leads the stream. */
   *present(name: string): Generator<StreamPlace> {
     for (const node of this.#table.nodes()) {
       const row = this.#table.rowsOf(node).get(name);
@@ -157,13 +175,13 @@ export class StreamDirectory {
     return names;
   }
 
-  /** Says that this node can keep replicas; with `undefined`, that it cannot any more. */
+  /** Announces that this node can hold replicas, or withdraws that with `undefined`. */
   offerData(offer: DataOffer | undefined): void {
     if (offer === undefined) this.#table.remove(dataRow);
     else this.#table.set(dataRow, textToBytes(JSON.stringify(offer)));
   }
 
-  /** The other nodes that can keep replicas. */
+  /** Returns the other nodes that can hold replicas. */
   dataNodes(): readonly DataNode[] {
     return this.#table.nodes().flatMap((node) => {
       const row = node.name === this.#self ? undefined : this.#table.rowsOf(node).get(dataRow);
@@ -171,7 +189,10 @@ export class StreamDirectory {
     });
   }
 
-  /** Says that this node has work that only the leader of a stream can do, until the result is called. A leader without such work hands over. */
+  /**
+   * Announces that this node has work that only the leader of the stream can do, until the returned function is called.
+   * A leader without such work hands the stream over.
+   */
   preferAsLeader(name: string): () => void {
     this.#table.set(preferredRow + name, emptyBytes);
     this.#preferredHere.add(name);
@@ -195,19 +216,19 @@ export class StreamDirectory {
     return nodes.map((node) => node.name);
   }
 
-  /** Calls `see` when a node that can keep replicas comes, goes or says something new. */
+  /** Calls `see` when a node that can hold replicas joins, leaves or changes its announcement. */
   listenToNodes(see: () => void): Unlisten {
     return this.#table.listen((change) => {
       if (change.kind === 'gone' || change.key === dataRow) see();
     });
   }
 
-  /** Nothing is written to the data folder after this. */
+  /** Stops following the table. Nothing is written to the data directory after this. */
   stop(): void {
     this.#unlisten();
   }
 
-  /** Says that this node is the leader. */
+  /** Announces that this node leads a stream. */
   claim(name: string, claim: Omit<StreamPlace, 'home'>): void {
     const place = { home: this.#self, ...claim };
     this.#own.set(name, place);
@@ -224,25 +245,25 @@ export class StreamDirectory {
     this.#ownChanges.tell(name);
   }
 
-  /** The stream does not exist any more. */
+  /** Drops a stream that no longer exists. */
   forget(name: string): void {
     this.withdraw(name);
     this.forgetLeader(name);
   }
 
-  /** Forgets the leader that is remembered. A leader that is present still counts. */
+  /** Forgets the remembered leader of a stream. A present leader is still found. */
   forgetLeader(name: string): void {
     this.#compared.delete(name);
     this.#found.delete(name);
     this.#memory.delete(name);
   }
 
-  /** Tells the listeners of this node that it has closed a stream. */
+  /** Notifies the local listeners that this node has closed a stream. */
   closed(name: string): void {
     this.#ownChanges.tell(name);
   }
 
-  /** Calls `see` when a node becomes the leader of a stream, or stops to be one. */
+  /** Calls `see` when a node becomes the leader of a stream, or stops being one. */
   listen(see: (name: string) => void): Unlisten {
     const unlisten = this.#table.listen((change) => {
       if (change.kind !== 'gone' && !isNodeRow(change.key)) see(change.key);
@@ -263,7 +284,7 @@ export class StreamDirectory {
     if (this.#compared.get(name) === place) return;
     this.#compared.set(name, place);
     const known = read(this.#memory.get(name));
-    // This node knows its own streams from their files.
+    // This node's own unreplicated streams need no entry, because it knows them from their files.
     if (known === undefined && place.home === this.#self && place.term === undefined) return;
     const isSame = known?.home === place.home && known.createdMs === place.createdMs;
     if (isSame && textOf(known.definition) === textOf(place.definition)) return;
@@ -271,7 +292,10 @@ export class StreamDirectory {
   }
 }
 
-/** Says whether `left` keeps a stream that both leaders have. */
+/**
+ * Returns true if `left` wins a conflict between two leaders of one stream. In order of precedence: replicated, strict,
+ * older, higher term, smaller node name.
+ */
 export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
   if ((left.term === undefined) !== (right.term === undefined)) return right.term === undefined;
   if (left.definition.strict !== right.definition.strict) return left.definition.strict === true;
@@ -280,7 +304,7 @@ export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
   return left.home < right.home;
 }
 
-/** Such rows say something about their node. No stream has such a name. */
+/** Returns true for a row that describes its node. No stream name begins with `$`. */
 function isNodeRow(key: string): boolean {
   return key.startsWith('$');
 }
@@ -295,7 +319,7 @@ function createMemory(): PlaceMemory {
   };
 }
 
-/** Each leader reads the offers several times in a second. */
+/** Cache of parsed offers, which each leader reads several times a second. */
 const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
 
 function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
@@ -308,7 +332,7 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   return offer;
 }
 
-/** Each batch of records asks for the leader. */
+/** Cache of parsed claims, because the leader is looked up for each batch of records. */
 const claims = new WeakMap<Uint8Array, StreamPlace>();
 
 function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
@@ -321,19 +345,22 @@ function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
   return place;
 }
 
-/** Earlier releases read `definition`. If they would misread the real one, that is in `kept`. */
+/**
+ * Encodes a place. Older releases read `definition`, so if they would misread the real definition, it is stored in
+ * `kept`.
+ */
 function write(place: StreamPlace): Uint8Array {
   const definition = toEarlier(place.definition);
   const row = definition === place.definition ? place : { ...place, definition, kept: place.definition };
   return textToBytes(JSON.stringify(row));
 }
 
-/** The length of the row that tells a place to the other nodes. */
+/** Returns the size of the row that announces a place to the other nodes. */
 export function countPlaceBytes(place: StreamPlace): number {
   return write(place).length;
 }
 
-/** Rows come from other nodes and may have a newer form. */
+/** Decodes a place, or returns `undefined`. Rows come from other nodes, and may have a newer format. */
 function read(bytes: Uint8Array | undefined): StreamPlace | undefined {
   const row = bytes === undefined ? undefined : parse(bytes);
   if (!isPlace(row)) return undefined;

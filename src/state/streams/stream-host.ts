@@ -9,39 +9,47 @@ import type { StartPoint } from './reading/start-point.js';
 
 export type { NewRecord };
 
-/** A part of another log on its way into a stream. */
+/** A chunk of another log, to be appended to a stream. */
 export interface Transfer extends Chunk {
-  /** The id of the log that the batches come from, or of their life in it. */
+  /** The id of the source log, or of the generation of it that the batches belong to. */
   readonly log: string;
-  /** The stream must have everything of that log before this sequence: else records would be left out unseen. */
+  /**
+   * The stream must already have all records of that log before this sequence, or records would be skipped silently.
+   */
   readonly from: number;
 }
 
-/** A stream as those see it that collect it. */
+/** The state of a stream, with the details that a stream which collects it needs. */
 export interface SourceInfo extends StreamInfo {
-  /** Oldest first. A leader with an earlier release does not say them. */
+  /** The generations of the log, oldest first. A leader of an older release does not send them. */
   readonly lives?: readonly Life[];
-  /** Since when the stream misses events, while it cannot store a record that says so. */
+  /** Since when the stream has been missing events without being able to store a gap record. */
   readonly failingSinceMs?: number | undefined;
 }
 
-/** What became of one record. */
+/** The result of appending one record. */
 export type AppendResult = AppendReceipt | { readonly error: ClusterError };
 
-/** What a reader asks for. */
+/** A request to read a stream. */
 export interface ReadRequest {
   readonly stream: string;
   readonly from: StartPoint;
-  /** All topics without it. */
+  /** The topics to read; `undefined` for all. */
   readonly patterns: readonly string[] | undefined;
   readonly untilNow: boolean;
-  /** The reader needs no record from this sequence on, so nothing is sent ahead. Earlier releases ignore it. */
+  /** The reader needs no record from this sequence on, so none is sent ahead. Older releases ignore it. */
   readonly before?: number;
-  /** Also yields chunks without records, so that the reader knows how far it is. */
+  /** Also yields chunks without records, so that the reader learns its position. */
   readonly tellsProgress?: boolean;
-  /** Only from the log with this id: a stream that was removed and defined again has another. The id of its newest life also excludes a later opening. */
+  /**
+   * Reads only from the log with this id. A stream that was removed and defined again has another id. Passing the id of
+   * the newest generation also excludes a later reopening.
+   */
   readonly log?: string;
-  /** Like `log`, for a reader that copies nothing. It waits for no write, so it also works on a full disk. Earlier releases ignore it. */
+  /**
+   * Like `log`, for a reader that does not store the records elsewhere. It waits for no write, so it also works on a
+   * full disk. Older releases ignore it.
+   */
   readonly id?: string | undefined;
 }
 
@@ -53,8 +61,12 @@ export interface ChunkSource {
 }
 
 /**
- * What a member of a consumer says about an event. `done` covers everything up to the sequence when `upTo` is set. With `isStopping`, no handler
- * has seen the event, and the member wants no more; earlier releases do not read it. `beginsTurn` answers `Deliveries.needsTurn`.
+ * A member's report on one delivered event.
+ *
+ * - `done` with `upTo` acknowledges all events up to the sequence.
+ * - `later` with `isStopping` means that no handler has seen the event, and the member wants no more. Older releases do
+ *   not read this flag.
+ * - `working` with `beginsTurn` is the response to `Deliveries.needsTurn`.
  */
 export type Settlement =
   | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
@@ -62,66 +74,78 @@ export type Settlement =
   | { readonly kind: 'never'; readonly sequence: number; readonly reason: string }
   | { readonly kind: 'working'; readonly sequence: number; readonly beginsTurn?: boolean };
 
-/** Events for a member: the records, and the number of the delivery of each. */
+/** Events for a member of a consumer: the records, and the attempt number of each. */
 export interface Deliveries {
   readonly chunk: Chunk;
   readonly attempts: readonly number[];
-  /** It is one event that must be alone in its process. The member says when it is, and waits for the answer. */
+  /**
+   * True for a single event that must be handled while no other one runs in its process. The member reports when that
+   * is the case, and waits for the leader's response.
+   */
   readonly needsTurn?: boolean;
 }
 
-/** The receiving side of a member. */
+/** The callbacks through which a member of a consumer receives events. */
 export interface MemberSink {
   deliver(deliveries: Deliveries): void;
-  /** The consumer is gone, or its leader stops. */
+  /** Called when the consumer is removed, or its leader stops. */
   end(error: unknown): void;
 }
 
-/** The sending side of a member. */
+/** The methods through which a member of a consumer talks to the leader. */
 export interface MemberPort {
-  /** The member takes more events. */
+  /** Grants credit for `count` more events. */
   request(count: number): void;
-  /** Resolves when the leader has stored it. */
+  /** Settles events. Resolves when the leader has stored the result. */
   settle(settlements: readonly Settlement[]): Promise<void>;
-  /** `isSettled`: the member has settled every event that its program has seen, so the other deliveries do not count as attempts. */
+  /**
+   * Leaves the consumer. With `isSettled`, the member has settled every event that its program has seen, so the other
+   * deliveries do not count as attempts.
+   */
   leave(isSettled?: boolean): void;
 }
 
-/** Names a consumer, and says how it is to be if it is new. */
+/** Identifies a consumer, with the settings to use if it does not exist yet. */
 export interface ConsumerRequest {
   readonly stream: string;
   readonly consumer: string;
   readonly settings: ConsumerSettings;
-  /** The member that joins knows `Deliveries.needsTurn`. Earlier releases neither send nor read it. */
+  /** True if the joining member supports `Deliveries.needsTurn`. Older releases neither send nor read it. */
   readonly takesTurns?: boolean;
 }
 
-/** How a batch of records is appended. */
+/** Hints on how a batch of records is appended. */
 export interface AppendWishes {
-  /** The node on whose beat they travel. They may then wait for those of other nodes. */
+  /**
+   * The node on whose beat (see `Beat`) the records were batched. The leader may then wait for the batches of other
+   * nodes.
+   */
   readonly beatOf?: string | undefined;
-  /** Nobody reads their receipts. If all are stored, each result may be the receipt of the last one. */
+  /**
+   * True if nobody reads the receipts. If all records are stored, each result may then be the receipt of the last one.
+   */
   readonly isBrief?: boolean | undefined;
-  /** The errors that the caller retries itself, so the call is not repeated at the old leader. */
+  /** Selects the errors that the caller retries itself, so that the call is not repeated at the old leader. */
   readonly isRetried?: ((error: unknown) => boolean) | undefined;
 }
 
 /**
- * The streams of one leader, as the others use them: called directly on the leader itself, and through the internal service from other nodes. Every
- * method rejects with `not-found` for a stream that does not live there. `join`, `update` and the transfers make one attempt, because their callers retry.
+ * The operations on the streams that one node leads. They are called directly on that node, and through the internal
+ * service from other nodes. Every method rejects with `not-found` for a stream that the node does not have. `join`,
+ * `update` and the transfers make a single attempt, because their callers retry.
  */
 export interface StreamHost {
-  /** Stores records in order. One that is refused does not keep the others from being stored. */
+  /** Stores records in order. A rejected record does not keep the others from being stored. */
   append(stream: string, records: readonly NewRecord[], wishes?: AppendWishes): Promise<readonly AppendResult[]>;
-  /** Only on the leader itself: stores one record without a call. */
+  /** Stores one record without batching. Available only on the leader itself. */
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;
   join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort>;
-  /** The next sequence of another log that the stream has not; see `Transfer`. */
+  /** Returns the first sequence of another log that the stream does not have yet; see `Transfer`. */
   transferPosition(stream: string, log: string): Promise<number>;
   /**
-   * Stores records of another log, each once, and returns the new position. They keep their time, their identity and their order. Rejects with
-   * `conflict` when records before them are missing.
+   * Stores records of another log without duplicates, and returns the new position. The records keep their time,
+   * identity and order. Rejects with `conflict` if records before them are missing.
    */
   transfer(stream: string, transfer: Transfer): Promise<number>;
   info(stream: string): Promise<StreamInfo>;
@@ -133,9 +157,12 @@ export interface StreamHost {
   removeConsumer(request: ConsumerRequest): Promise<void>;
   /** Makes this node the leader of a new stream. Nodes of earlier releases reject it. */
   create(stream: string, definition: StreamDefinition): Promise<void>;
-  /** See `Streams.update`. `onlyRaises`: the stream gives up nothing, see `raiseDefinition`; earlier releases ignore it. */
+  /**
+   * Changes a definition, like `Streams.update`. With `onlyRaises`, no setting is lowered (see `raiseDefinition`);
+   * older releases ignore that flag.
+   */
   update(stream: string, definition: StreamDefinition, onlyRaises?: boolean): Promise<void>;
   remove(stream: string): Promise<void>;
-  /** `NodeStreams.whenKnown` of another node. Releases before 0.3.0 reject. */
+  /** Calls `NodeStreams.whenKnown` on another node. Releases before 0.3.0 reject it. */
   whenKnown?(): Promise<boolean>;
 }

@@ -5,18 +5,21 @@ import { scanLog } from './reading/log-scan.js';
 import { type IndexPlace, IndexTable } from './capacity/index-table.js';
 import { shortenKey } from '../../io/nodejs/shorten-key.js';
 
-/** Ids that a stream remembers, if the heap has capacity. A record whose id came before this number of others is stored again. */
+/**
+ * Size of the deduplication window, if the heap has capacity. A duplicate that arrives after this many other ids is
+ * stored again.
+ */
 export const idsMax = 100_000;
 
 /**
- * What a stream must know of its records to answer `append` with an id or with `expect`. It is read from the log when it is first needed, so
+ * An in-memory index that an `append` with an id or with `expect` needs. It is built from the log on first use, so
  * other streams do not pay for it. Records that are appended meanwhile are added by `add`.
  */
 export interface StreamIndex {
   /** Resolves when the index is complete. */
   readonly ready: Promise<void>;
   add(record: IndexedRecord): void;
-  /** Gives its capacity in the heap back. */
+  /** Releases the index's share of the heap budget. */
   release(): void;
 }
 
@@ -52,13 +55,13 @@ export class RecentIds implements StreamIndex {
   }
 }
 
-/** Passes the records that a log has to an index. `from` gets the end of the log. */
+/** Adds the stored records of a log to an index. `from` maps the end of the log to the first sequence to read. */
 export async function readStored(
   log: Log,
   from: (stored: number) => number,
   index: Pick<StreamIndex, 'add'>,
 ): Promise<void> {
-  // What was appended before the index existed can be read once it is stored.
+  // Records that were appended before the index existed become readable only once they are stored.
   await log.stored();
   const cursor = new RecordCursor();
   await scanLog(log, from(log.end), (batch) => {

@@ -6,7 +6,7 @@ import { findBacklogPosition } from './backlog-streams.js';
 import type { LocalStreams } from './local-streams.js';
 import { findRecordTime } from './record-time.js';
 
-/** The lag of a reader that needs the records of a log from a position on. */
+/** Returns the lag of a reader at a position in a log. */
 export function findLogLag(log: Log, position: number, clock: Clock): Pick<FoundLag, 'waiting' | 'findOldestMs'> {
   const from = Math.max(position, log.first);
   const findOldestMs = async (): Promise<number> => {
@@ -16,7 +16,7 @@ export function findLogLag(log: Log, position: number, clock: Clock): Pick<Found
   return { waiting: log.end - from, findOldestMs };
 }
 
-/** The lags of the consumers and backlogs whose leader is this node. */
+/** Returns the lags of the consumers and backlogs of the streams that this node leads. */
 export function findStreamLags(local: LocalStreams, clock: Clock): readonly FoundLag[] {
   return local.names().flatMap((stream): readonly FoundLag[] => {
     const hosted = local.findHosted(stream);
@@ -25,7 +25,7 @@ export function findStreamLags(local: LocalStreams, clock: Clock): readonly Foun
     if (kind === 'rule' || kind === 'bridge') {
       return [{ kind, name, ...findLogLag(hosted.leader.log, findBacklogPosition(hosted), clock) }];
     }
-    // A bridge shows its queue itself.
+    // A bridge reports the lag of its queue itself.
     if (stream.startsWith('bridge.')) return [];
     return hosted.consumerReadings().map(({ labels: { consumer }, values }) => ({
       kind: 'consumer',

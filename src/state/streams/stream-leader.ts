@@ -18,43 +18,64 @@ import type { IndexPlace } from './capacity/index-table.js';
 import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
 
-/** Learns the identities of new records. */
+/** An observer of the ids and origins of newly appended records. */
 export interface RecordWatcher {
   readonly ids: StreamIndex;
   addOrigin(origin: BatchOrigin): void;
 }
 
-/** What all leaders and followers of a node share. */
+/** The dependencies that all leaders and followers of a node share. */
 export interface LeaderParts {
   readonly logger: Logger;
   readonly capacity?: IndexCapacity;
 }
 
-/** The records of one stream, on the node that keeps them. */
+/**
+ * The write path of one stream on its leader. It appends records to the log, drops duplicate ids, checks `expect`, and
+ * enforces the limits of `whenFull: refuse`. `HostedStream` adds the readers and consumers.
+ *
+ * An append has two steps. `write` assigns the sequence synchronously, and the record is confirmed once `stored()`
+ * resolves. For a replicated stream, that includes the followers.
+ *
+ * The indexes for ids and `expect` are built from the log on first use. While one is loading, all calls of `append`
+ * wait, so that records keep their order. The indexes include unconfirmed records, so they are discarded and rebuilt
+ * after a failed write.
+ *
+ * After `refuse`, every write throws.
+ */
 export class StreamLeader {
   readonly name: string;
   readonly definition: StreamDefinition;
   readonly log: Log;
   readonly #durability: Durability;
-  /** Only for a stream that refuses records at its limits. */
+  /** The limits at which appends are rejected. Set only with `whenFull: refuse`. */
   readonly #refusingAt: Partial<StreamRetention> | undefined;
-  /** Set for a replicated stream. */
+  /** The replicated storage. `undefined` for an unreplicated stream. */
   readonly copied: CopiedStorage | undefined;
   readonly #capacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
   #lives: LogLives | undefined;
-  /** Both exist from their first use on, and answer once they are complete. */
+  /**
+   * The index of recent ids. Like `#heads`, it is created on first use, and is usable once it is in `completeIndexes`.
+   */
   #ids: RecentIds | undefined;
+  /** The index of each topic's newest sequence, for `expect`. */
   #heads: TopicHeads | undefined;
-  /** For streams that keep only the newest records of each topic. */
+  /** The index of the records to retain. Set only with `retention.eventsPerTopic`. */
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
+  /** The error with which all writes fail after `refuse`. */
   #refusal: ClusterError | undefined;
-  /** Made once, because thousands of reports meet it at a time, and its stack would be most of their work. */
+  /**
+   * The cached error for a full stream. Thousands of reports can hit it at a time, and creating stack traces would be
+   * most of their cost.
+   */
   #atLimit: ClusterError | undefined;
+  /** The cached result of the size check, valid while the log has the same `first` and `end`. */
   #measured: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
+  /** The last promise of the log that was watched for a failure. */
   #lastStored: Promise<void> | undefined;
-  /** Set while an index is read: records wait for it, so that they keep their order. */
+  /** Set while an index is loading. All appends wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
 
   constructor(
@@ -90,7 +111,7 @@ export class StreamLeader {
       try {
         await loading;
       } catch (error) {
-        // A record that needs no index only waits for its turn.
+        // A record that needs no index has waited only to keep its order, so it ignores the failure.
         if (head.id !== undefined || expect !== undefined) throw error;
       }
     }
@@ -98,7 +119,7 @@ export class StreamLeader {
     try {
       await this.stored();
     } catch (error) {
-      // A write that failed may have reached the disk in part, with this record.
+      // A failed write may have partly reached the disk, including this record.
       throw begun(ClusterError.from(error, 'disk-failed'));
     }
     return this.copied === undefined ? receipt : withCopies(receipt, this.copied.copies());
@@ -106,7 +127,8 @@ export class StreamLeader {
 
   /** Like `append` for each record, but all of them wait for one promise. */
   async appendAll(records: readonly ReceivedRecord[]): Promise<readonly AppendResult[]> {
-    // One record can make the index forget the topic that the next one expects.
+    // Append one by one if any record has `expect`, because one record can evict from the index the topic that the next
+    // one checks.
     if (records.some((record) => record.expect !== undefined || this.#prepare(record) !== undefined)) {
       return Promise.all(records.map((record) => this.append(record).catch(toFailure)));
     }
@@ -130,7 +152,7 @@ export class StreamLeader {
       : results.map((result) => ('error' in result ? result : withCopies(result, copies)));
   }
 
-  /** Writes a record, unless the stream has its id. The receipt holds when `stored()` resolves. */
+  /** Writes a record, unless its id is a duplicate. The receipt is valid once `stored()` resolves. */
   #place(record: ReceivedRecord): AppendReceipt {
     const { topic, head, expect } = record;
     const sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
@@ -139,13 +161,13 @@ export class StreamLeader {
     return { sequence: this.write(record), repeated: false };
   }
 
-  /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
+  /** With `eventsPerTopic`, loads the index of the newest records, and starts deleting superseded ones. */
   async open(): Promise<void> {
     await this.newest?.load();
     void this.#cleaner?.look();
   }
 
-  /** Opens, and then runs the rest of a start. If either fails, the indexes give their capacity back. */
+  /** Opens the stream, and then runs `start`. If either fails, the indexes release their heap budget. */
   async openFor<Result>(start: () => Promise<Result>): Promise<Result> {
     try {
       await this.open();
@@ -156,18 +178,18 @@ export class StreamLeader {
     }
   }
 
-  /** Takes no more records; `error` says why. */
+  /** Rejects all further records with `error`. */
   refuse(error: ClusterError): void {
     this.#refusal = error;
     this.release();
   }
 
-  /** Gives the capacity of the indexes back. */
+  /** Releases the heap budget of the indexes. */
   release(): void {
     for (const index of [this.#ids, this.#heads, this.newest, this.#watcher?.ids]) index?.release();
   }
 
-  /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
+  /** Appends a record, and returns its sequence synchronously. The record is durable only when `stored()` resolves. */
   write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkCapacity();
@@ -180,7 +202,7 @@ export class StreamLeader {
     return sequence;
   }
 
-  /** Stores records that another log had first. */
+  /** Appends a batch of records that come from another log. */
   writeBatch(batch: NewBatch): void {
     if (this.#refusal !== undefined) throw this.#refusal;
     this.#lives?.begin();
@@ -196,7 +218,10 @@ export class StreamLeader {
     }
   }
 
-  /** No record is taken or confirmed before its life. */
+  /**
+   * Sets the generations of the log. A generation begins before its first record is written, and is stored before that
+   * record is confirmed.
+   */
   useLives(lives: LogLives): void {
     this.#lives = lives;
   }
@@ -205,7 +230,7 @@ export class StreamLeader {
     this.#watcher = watcher;
   }
 
-  /** Throws `disk-full` for a stream that refuses records at its limit. */
+  /** Throws `disk-full` if a stream with `whenFull: refuse` is at its limit. */
   checkCapacity(): void {
     if (this.hasCapacity()) return;
     const text = `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`;
@@ -218,7 +243,8 @@ export class StreamLeader {
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
-    // To measure a log reads the list of its files. Unless it is cleaned, its size changes only with its ends.
+    // Measuring a log walks its list of files, so cache the result. Unless the log is compacted, its size changes only
+    // when `first` or `end` does.
     const { end } = this.#ownLog;
     if (this.#measured?.end !== end || this.#measured.first !== first || this.#cleaner !== undefined) {
       this.#measured = { first, end, hasCapacity: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
@@ -226,7 +252,7 @@ export class StreamLeader {
     return this.#measured.hasCapacity;
   }
 
-  /** Indexes know unconfirmed records too. */
+  /** The local log. The indexes read it because they must include unconfirmed records. */
   get #ownLog(): Log {
     return this.copied?.ownLog ?? this.log;
   }
@@ -247,7 +273,7 @@ export class StreamLeader {
 
   stored(timing?: WriteTiming): Promise<void> {
     const stored = this.log.stored(this.#durability, timing);
-    // All records of one turn share the promise.
+    // All records of one turn share the promise, so attach the handler only once.
     if (this.#hasIndex && stored !== this.#lastStored) {
       this.#lastStored = stored;
       stored.catch(() => this.#doubtIndexes());
@@ -255,7 +281,10 @@ export class StreamLeader {
     return this.#lives?.isPending === true ? Promise.all([stored, this.#lives.stored()]).then(() => undefined) : stored;
   }
 
-  /** The indexes know records that are not there. They are read again when they are needed. */
+  /**
+   * Discards the indexes after a failed write, because they contain records that were not stored. They are rebuilt when
+   * they are needed.
+   */
   #doubtIndexes(): void {
     this.#ids?.release();
     this.#heads?.release();
@@ -265,9 +294,12 @@ export class StreamLeader {
     void this.#cleaner?.look();
   }
 
-  /** Returns what a record must wait for; it rejects if an index cannot be read. */
+  /**
+   * Returns the promise that a record must wait for before it is written, if any. It rejects if an index cannot be
+   * loaded.
+   */
   #prepare({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
-    // First, so that all waiting records share one look-up.
+    // Register the topic first, so that all waiting records share one lookup.
     const isForgotten = expect !== undefined && this.#heads?.ask(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
@@ -311,15 +343,21 @@ export class StreamLeader {
   }
 }
 
-/** Tells a full stream from a full disk, which has the same code. A leader of an earlier release does not say which it is. */
+/**
+ * Distinguishes a full stream from a full disk, which has the same error code. A leader of an older release does not
+ * say which it is.
+ */
 export function isAtLimit(error: unknown): boolean {
   return error instanceof ClusterError && error.code === 'disk-full' && readField(error.details, 'reason') === 'limit';
 }
 
-/** The result is valid until the next call. A head MUST NOT change once it was written. */
+/**
+ * Encodes a head, and caches the last one. The result is valid until the next call. A head MUST NOT change once it was
+ * encoded.
+ */
 function headToBytes(head: RecordHead): Uint8Array {
   if (head === lastHead.head) return lastHead.bytes;
-  // If writing throws, the remembered bytes are spoiled and must not be used again.
+  // If encoding throws, the cached bytes are invalid and must not be reused.
   lastHead.head = undefined;
   headWriter.reset();
   writeRecordHead(headWriter, head);
@@ -335,7 +373,7 @@ function toFailure(error: unknown): { readonly error: ClusterError } {
   return { error: ClusterError.from(error, 'disk-failed') };
 }
 
-/** All streams share these, so that an idle one stays small. */
+/** The encoding buffer. All streams share it and the constants below, so that an idle stream uses little memory. */
 const headWriter = new ByteWriter();
 const lastHead: { head?: RecordHead | undefined; bytes: Uint8Array } = { bytes: headWriter.view() };
 const completeIndexes = new WeakSet<StreamIndex>();

@@ -38,10 +38,10 @@ const streamMetrics = {
   backlog: declareGauge('scalebus_consumer_backlog', 'Events that wait for all consumers of this node together'),
 };
 
-/** How old the numbers in the metrics can be. */
+/** Interval at which the metrics are updated. */
 export const streamMetricsPeriodMs = 1000;
 
-/** Shows the streams and consumers of a node in its metrics. One timer reads them all, so an event costs nothing extra. */
+/** Exports the metrics of a node's streams and consumers. One timer polls them all, so an event costs nothing extra. */
 export class StreamMetrics {
   readonly #clock: Clock;
   readonly #streams: () => Iterable<HostedStream>;
@@ -71,17 +71,19 @@ export class StreamMetrics {
   }
 
   start(): void {
-    // Not only for a reader: a consumer needs the time until the next update to find its oldest event in the log.
+    // Update periodically, and not only when the metrics are read: a consumer needs the time until the next update to
+    // find its oldest event in the log.
     this.#cancelTimer = onGrid(this.#clock, streamMetricsPeriodMs, () => this.update());
   }
 
-  /** Copies the numbers now. Called before a stream is closed, so that none is lost. */
+  /** Updates the metrics now. Also called before a stream is closed, so that no count is lost. */
   update(): void {
     const streams = [...this.#streams()];
     this.#ofStreams.update(streams.map((stream) => stream.reading()));
     const consumers = streams.flatMap((stream) => stream.consumerReadings());
     this.#ofConsumers.update(consumers);
-    // The series of the consumers cannot be added up, because most may share one. A bridge shows its queue itself.
+    // Export the total separately, because most consumers may share one series, which cannot be summed. A bridge
+    // reports its queue itself.
     const counted = consumers.filter(({ labels }) => !labels.stream.startsWith('bridge.'));
     this.#backlog.set(counted.reduce((sum, { values }) => sum + (values['waiting'] ?? 0), 0));
   }

@@ -8,10 +8,13 @@ import { findRetentionLoss } from './api/retention-loss.js';
 import { logName } from './definition.js';
 import { heldTable, streamsTable } from './opening/stream-rows.js';
 
-/** Time for a stream to open with lower limits, to get its followers back, and to delete. */
+/**
+ * How long a stream may use the disk reserve after its limits were lowered: enough to reopen, to get its followers
+ * back, and to delete records.
+ */
 const shrinkMs = 60_000;
 
-/** The resources to which a stream may belong, by its name. */
+/** Returns the ids of the resources that may own a stream, derived from its name. */
 export function listOwnerIds(stream: string): readonly string[] {
   const whole = stream.replace(/\.part-\d+$/, '');
   const history = /^history\.(.+)\.[a-z]+(?:\.\d+-of-\d+)?$/.exec(whole) ?? /^bridge\.(.+)\.history$/.exec(whole);
@@ -25,7 +28,10 @@ function listLimitingIds(stream: string): readonly string[] {
   return tenant === undefined ? ids : [...ids, `tenant/${tenant}`];
 }
 
-/** What the resources mean for the streams of a node: which must exist, which are in a grace period, and which may write on a full disk. */
+/**
+ * Applies the state of resources to the streams of a node: which streams must exist, which are in a grace period, and
+ * which may write on a full disk.
+ */
 export class StreamOwners {
   readonly #owners: DataOwners;
   readonly #clock: Clock;
@@ -36,22 +42,25 @@ export class StreamOwners {
     this.#clock = clock;
   }
 
-  /** True if a resource makes the stream again after a removal. */
+  /** Returns true if a resource would recreate the stream after a removal. */
   isDeclared(stream: string): boolean {
     return listOwnerIds(stream).some((id) => this.#owners.exists(id));
   }
 
-  /** True if a resource of the kind `stream` has this name, also one that runs only on other nodes. */
+  /** Resolves with true if a resource of the kind `stream` has this name, even one that runs only on other nodes. */
   hasResource(stream: string): Promise<boolean> {
     return this.#owners.stillExists(`stream/${stream}`);
   }
 
-  /** True if this node keeps no hidden records, because it needs the space. */
+  /** Returns true if disk space is low. The node then does not retain the hidden records of grace periods. */
   isDiskLow(): boolean {
     return this.#owners.isDiskLow();
   }
 
-  /** To call before a new definition is stored. */
+  /**
+   * Call it before a new definition is stored. If the definition lowers a limit while the disk is low, the stream
+   * counts as shrinking for `shrinkMs`.
+   */
   noteChange(stream: string, before: StreamDefinition, after: StreamDefinition): void {
     const nowMs = this.#clock.now();
     for (const [name, untilMs] of this.#shrinksUntilMs) if (untilMs < nowMs) this.#shrinksUntilMs.delete(name);
@@ -60,26 +69,33 @@ export class StreamOwners {
     this.#shrinksUntilMs.set(stream, nowMs + shrinkMs);
   }
 
-  /** True if the disk is low, and the stream or its resource has got lower limits. The resource counts because full replicas may have no leader. */
+  /**
+   * Returns true if the disk is low, and the limits of the stream or of its resource were lowered. The resource counts
+   * too, because full replicas may have no leader.
+   */
   isShrinking(stream: string): boolean {
     if (!this.#owners.isDiskLow()) return false;
     if (this.#clock.now() < (this.#shrinksUntilMs.get(stream) ?? -Infinity)) return true;
     return listLimitingIds(stream).some((id) => this.#owners.listGraces(id).length > 0);
   }
 
-  /** See `StateStore.usesReserve`. */
+  /** Implements `StateStore.usesReserve`: the state of a shrinking stream may use the disk reserve. */
   readonly usesReserve = (table: string, key: string): boolean => {
     const isRow = table === streamsTable || table === heldTable;
     const stream = isRow ? key : /^(?:consumers|positions|origins)\/(.+)/.exec(table)?.[1];
     return stream !== undefined && this.isShrinking(stream);
   };
 
-  /** Returns logs that follow the resources of their streams. A follower passes its leader's grace period as `findGrace`, and that one comes first. */
+  /**
+   * Wraps logs so that they apply the grace periods of their streams' resources. A follower passes its leader's grace
+   * period as `findGrace`, which takes precedence.
+   */
   wrap(logs: Logs): Logs {
     const open: Logs['open'] = (name, options) => {
       if (!name.startsWith(logName(''))) return logs.open(name, options);
       const stream = name.slice(logName('').length);
-      // A history keeps its own grace period, so that erasures stay immediate. It deletes by writing a commit.
+      // A history manages its own grace period, so that erasures stay immediate. It deletes by writing a commit, which
+      // may need the reserve.
       const part = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(stream)?.[1];
       if (part !== undefined) {
         return logs.open(name, { ...options, usesReserve: () => part === 'commits' && this.isShrinking(stream) });
@@ -94,7 +110,7 @@ export class StreamOwners {
   #findGrace(stream: string): LogGrace | undefined {
     const limits = this.#owners.findEarlierLimits(listLimitingIds(stream));
     if (limits === undefined) return undefined;
-    // A bridge would pass hidden messages for good, so it goes on sending them.
+    // A bridge would skip hidden messages permanently, so its records stay readable and it keeps sending them.
     const isReadable = stream.startsWith('bridge.');
     return {
       ...withoutUndefined({ ageMs: limits['ageMs'], bytes: limits['bytes'], records: limits['events'] }),

@@ -18,7 +18,6 @@ import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js'
 import type { StreamCounts } from './stream-counts.js';
 import type { StreamLeader } from './stream-leader.js';
 
-/** What a recorder needs. */
 export interface RecorderParts {
   readonly bus: BusApi;
   readonly codec: Codec;
@@ -30,38 +29,51 @@ export interface RecorderParts {
   readonly sinks?: Sinks | undefined;
 }
 
-/** How soon a gap that could not be stored is retried, if no event comes. */
+/** Delay before a gap record that could not be stored is retried, unless an event arrives first. */
 const retryMs = 1000;
-/** All recorders share it, because a log copies a value at once. */
+/** The encoder for small values. All recorders can share it, because a log copies each value synchronously. */
 const smallValues = new SmallValueWriter();
 const largeInRowMax = 64;
 
-/** No stream could store this event, however much space it has. */
+/** Returns true if the event itself is the problem, so that no stream could store it however much space it has. */
 function isFaultOfEvent(error: unknown): error is ClusterError {
   return error instanceof ClusterError && (error.code === 'too-large' || error.code === 'invalid-value');
 }
 
 /**
- * Appends what the bus delivers to a stream. It never slows a publisher: what it cannot take becomes a record that names the time in which events
- * are missing. A publisher that waits for `handled` knows that the event is stored.
+ * Appends the events that the bus delivers to a stream. It never slows a publisher down. Events that it cannot store
+ * are represented by a _gap record_, which gives the period in which events are missing. A publisher that waits for
+ * `handled` knows that its event is stored.
+ *
+ * A loss sets `#missedSinceMs`. The gap record is written before the next event, or by a retry timer, so it always
+ * precedes the events that follow the loss. With replication, the recorder also registers the stream as a sink.
  */
 export class StreamRecorder {
   readonly feed: RecorderFeed;
   readonly #leader: StreamLeader;
   readonly #parts: RecorderParts;
   readonly #claim: Claim | undefined;
-  /** Set while events are missing that no record names yet. */
+  /** Start of a loss that no gap record covers yet. */
   #missedSinceMs: number | undefined;
+  /** Start of the failed writes. It is cleared once a gap record that covers them is durable. */
   #failingSinceMs: number | undefined;
   #cancelRetry: CancelTimer | undefined;
-  /** Its own, so that a stream of large values does not slow the others. */
+  /**
+   * Decides whether to try the encoder for small values. Each recorder has its own, so that a stream of large values
+   * does not slow the others.
+   */
   readonly #smallGate = new FastPathGate(largeInRowMax);
+  /** The reusable head for events without headers. */
   #plainHead: RecordHead | undefined;
   #isStopped = false;
-  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for space. `first` is that of the log then. */
+  /**
+   * The gap record that was written while the stream was full. A full stream gets one, so that readers learn of the
+   * loss, and the next one waits for space. `first` is the log's first sequence at that time.
+   */
   #gapAtLimit: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
+  /** The last promise of the leader that was watched for a failure. */
   #stored: Promise<void> | undefined;
-  /** Set while the stream refuses events. */
+  /** Clears the warning. Set while the stream rejects events. */
   #clearConcern: (() => void) | undefined;
   #leftOutLog: LimitedLog | undefined;
 
@@ -82,14 +94,17 @@ export class StreamRecorder {
     this.#tryWriteMissed();
   }
 
-  /** Set from a write that failed until a stored record names the gap, and the stream has had space again. On a full disk, only this tells of it. */
+  /**
+   * Since when writes have been failing. It stays set until a gap record is stored and the stream has had space again.
+   * On a full disk, this is the only sign of the gap.
+   */
   get failingSinceMs(): number | undefined {
     const gap = this.#gapAtLimit;
     const isStillFull = gap?.first === this.#leader.log.first && !this.#leader.hasCapacity();
     return (isStillFull ? gap.sinceMs : undefined) ?? this.#failingSinceMs;
   }
 
-  /** Says that events before now may be missing, for example because this node was away. */
+  /** Records that events since `sinceMs` may be missing, for example because this node was down. */
   missedSince(sinceMs: number): void {
     this.#missedSinceMs = sinceMs;
     this.#tryWriteMissed();
@@ -120,7 +135,7 @@ export class StreamRecorder {
     const { topic, value, headers, source } = event;
     try {
       if (this.#missedSinceMs !== undefined) {
-        // A gap for each refused event would let a full stream grow.
+        // Check the capacity first, because a gap record for each rejected event would let a full stream grow.
         this.#leader.checkCapacity();
         this.#writeMissed();
       }
@@ -136,7 +151,7 @@ export class StreamRecorder {
     this.#clearConcern = undefined;
     this.#gapAtLimit = undefined;
     const stored = this.#leader.stored(timing);
-    // All events of one write share the promise.
+    // All events of one write share the promise, so attach the handler only once.
     if (stored !== this.#stored) {
       this.#stored = stored;
       const sinceMs = this.#parts.clock.wallMs();
@@ -155,12 +170,15 @@ export class StreamRecorder {
     });
   }
 
-  /** The warning stays after the next event, because a consumer passes the gap without a word. */
+  /**
+   * Reports an event that can never be stored. The warning stays after the next event, because a consumer skips the gap
+   * silently.
+   */
   #reportLeftOut(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
     const stream = this.#leader.name;
     const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
-    // `#miss` would blame a lost node or the disk.
+    // Set this directly, because the warning of `#miss` would blame a lost node or the disk.
     this.#missedSinceMs ??= clock.wallMs();
     this.#leftOutLog ??= new LimitedLog(logger, clock);
     this.#leftOutLog.warn('a stream cannot store an event, and shows a gap in its place', { stream, topic, error });
@@ -175,7 +193,10 @@ export class StreamRecorder {
     return bytes;
   }
 
-  /** The leader does not encode the same head again. Headers of a publisher may change, so only events without any share one. */
+  /**
+   * Returns the head of a record, reusing the previous object if possible, because the leader does not encode the same
+   * head twice. A publisher's headers may change, so only events without headers share one.
+   */
   #headOf(source: string, headers: RecordHead['headers']): RecordHead {
     if (headers === noHeaders && this.#plainHead?.source === source) return this.#plainHead;
     const head = { source, headers, id: undefined, key: undefined, edge: this.#parts.edge, missed: undefined };
@@ -238,7 +259,7 @@ export class StreamRecorder {
       await this.#leader.stored();
       if (this.#missedSinceMs === undefined) this.#failingSinceMs = undefined;
     } catch {
-      // The next attempt writes the gap again, and `failingSinceMs` tells of it until then.
+      // The next attempt writes the gap again, and `failingSinceMs` reports it until then.
       this.#fail(sinceMs);
     }
   }

@@ -8,7 +8,7 @@ import type { AppendResult, ChunkSource, MemberPort } from './stream-host.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
-/** Serves the streams of this node to others. */
+/** Returns the RPC handlers that serve this node's streams to other nodes. */
 export function streamHandlers(local: LocalStreams, sinks?: Sinks): Omit<ServiceHandlers<StreamMethods>, 'whenKnown'> {
   return {
     append: async ({ stream, records, packed, beatOf, isBrief }) => {
@@ -30,7 +30,7 @@ export function streamHandlers(local: LocalStreams, sinks?: Sinks): Omit<Service
     update: ({ stream, definition, onlyRaises }) => local.update(stream, definition, onlyRaises),
     remove: async ({ stream }) => {
       await local.remove(stream);
-      // The caller does that too, but it may be gone, or run without replication.
+      // The caller removes the sink entry too, but it may be gone by now, or run without replication.
       void sinks?.remove('stream', stream);
     },
   };
@@ -44,7 +44,7 @@ function toSentResult(result: AppendResult): SentResult {
   return typeof reason === 'string' ? { ...sent, reason } : sent;
 }
 
-/** Yields the chunks of a source as nodes send them to each other. */
+/** Yields the chunks of a source in their wire format. */
 export async function* chunksOf(source: ChunkSource): AsyncGenerator<Uint8Array, undefined> {
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) yield chunkToBytes(chunk);
@@ -53,7 +53,9 @@ export async function* chunksOf(source: ChunkSource): AsyncGenerator<Uint8Array,
   }
 }
 
-/** One member: its messages are carried out in order, while events go the other way. */
+/**
+ * Serves one remote member of a consumer. Its messages are handled in order, while events flow in the other direction.
+ */
 async function* serveMember(
   local: LocalStreams,
   messages: AsyncIterable<MemberMessage>,
@@ -97,7 +99,7 @@ async function obey(
     if (message.kind !== 'settle') continue;
     port.settle(message.settlements).then(
       () => queue.push({ kind: 'stored', number: message.number }),
-      // The member hears nothing of what could not be stored: its event comes again.
+      // If a settlement cannot be stored, end the call without confirming it. Its event is then redelivered.
       () => queue.end(),
     );
   }

@@ -10,7 +10,7 @@ import type { AppendReceipt, StreamInfo } from './api.js';
 import type { StreamSettings } from './options.js';
 import { type AppendRequest, checkPatternCount, type StreamItem, type StreamQuery } from './stream-access.js';
 
-/** Throws `invalid-options` for what the stream of a tenant cannot have. */
+/** Throws `invalid-options` if the definition of a tenant's stream has sources. */
 export function checkTenantStream({ sources = [] }: StreamSettings): void {
   if (sources.length > 0) throw new ClusterError('invalid-options', 'sources: the stream of a tenant has only topics');
 }
@@ -24,7 +24,10 @@ export function checkTenantPatterns(topics: readonly string[] = []): void {
 
 const streamsMax = 200;
 
-/** Throws `too-large` unless the tenant has this stream, or capacity for it. A stream outlives its document, so the limit of resources is not enough. Each partition counts. */
+/**
+ * Throws `too-large` if a new stream would exceed the tenant's limit of streams. Each partition counts. The limit on
+ * resources is not enough, because a stream outlives its document.
+ */
 export function checkTenantStreamCount(
   name: string,
   tenant: string,
@@ -37,7 +40,7 @@ export function checkTenantStreamCount(
   throw new ClusterError('too-large', `name: a tenant can have ${streamsMax} streams: see scalebus stream remove`);
 }
 
-/** The settings of a tenant's stream in the cluster. */
+/** Converts a tenant's settings to those of the stream in the cluster: maps its topics, and caps its size. */
 export function toClusterStream(
   settings: StreamSettings,
   { name, streamBytesMax }: Tenant,
@@ -47,7 +50,7 @@ export function toClusterStream(
   return { ...settings, topics: toClusterPatterns(name, settings.topics ?? []), retention };
 }
 
-/** The input of a method about one stream. */
+/** Replaces the stream name in a tenant's request with its name in the cluster. */
 export function toClusterStreamName<Input extends { readonly stream: string }>(input: Input, tenant: string): Input {
   return { ...input, stream: readName(tenant, input.stream) };
 }
@@ -73,7 +76,10 @@ export const appendOfTenant: TenantCall<AppendRequest, AppendReceipt> = {
   output: unchanged,
 };
 
-/** `read` for a tenant. All records of its stream are its own, also those that a program has appended on another topic. */
+/**
+ * `read` for a tenant. It may read all records of its stream, including those that a program has appended on a topic
+ * outside the tenant.
+ */
 export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
   input: ({ topics, ...input }, tenant) => {
     checkPatternCount({ topics });

@@ -3,7 +3,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { searchStreams } from './api/search-streams.js';
 
-/** The streams of tenants, also those whose documents were deleted. */
+/** Adds the streams of tenants to the search for their data, including streams whose documents were deleted. */
 export function extend(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams', findTenant);
 }

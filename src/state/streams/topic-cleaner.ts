@@ -2,24 +2,25 @@ import type { Logger } from '../../base/logger.js';
 import type { CleanedRecords, Log } from '../../io/storage/log.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 
-/** New records after which a stream looks for old ones to delete. */
+/** Number of new records between two checks for records to delete. */
 const lookEvery = 10_000;
 
 /**
- * Deletes the old records of each topic, for streams that keep only the newest ones. The files are cleaned when as many records came as are kept, so
- * each record is copied about once, and the disk holds about twice what is kept.
+ * Compacts the log of a stream that retains only the newest records of each topic. The files are rewritten once as many
+ * records have been added as are retained. So each record is copied about once, and the disk holds about twice the
+ * retained data.
  */
 export class TopicCleaner {
   readonly #stream: string;
   readonly #log: Log;
   readonly #newest: NewestPerTopic;
   readonly #logger: Logger;
-  /** Records since the last cleaning began. */
+  /** Records added since the last compaction began. */
   #fresh = 0;
-  /** Records that the last cleaning left. The index counts fewer if it has forgotten topics. */
+  /** Records that the last compaction retained. The index counts fewer if it has evicted topics. */
   #left = 0;
   #isCleaning = false;
-  /** A look was due during the running one. */
+  /** True if another check was requested while one was running. */
   #isDue = false;
 
   constructor(stream: string, log: Log, newest: NewestPerTopic, logger: Logger) {
@@ -30,13 +31,13 @@ export class TopicCleaner {
     this.#fresh = log.next - log.first;
   }
 
-  /** A record was appended. */
+  /** Call it for each appended record. */
   added(): void {
     this.#fresh += 1;
     if (this.#fresh % lookEvery === 0) void this.look();
   }
 
-  /** Deletes what is worth it. */
+  /** Trims the log to its oldest retained record, and compacts it if enough records have been added. */
   async look(): Promise<void> {
     this.#isDue = this.#isCleaning;
     if (this.#isCleaning) return;
@@ -44,7 +45,7 @@ export class TopicCleaner {
     try {
       await this.#newest.load();
       const { oldest, count } = this.#newest.summary();
-      // Only a record that is safe makes an older one useless.
+      // A newer record supersedes an older one only once it is durable.
       await this.#log.stored('synced');
       this.#log.trim(oldest);
       if (this.#fresh >= Math.max(lookEvery, count, this.#left)) await this.#clean();

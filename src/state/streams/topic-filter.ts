@@ -3,9 +3,12 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
 
-/** Topics whose answer is remembered. */
+/** Maximum number of topics in the match cache of one filter. */
 const topicsMax = 10_000;
-/** The heap for the answers of all filters, because a login chooses the topics and the number of its readers. Above it, all are forgotten. */
+/**
+ * Heap budget for the match caches of all filters together, because a client chooses the topics and the number of its
+ * readers. Above it, all caches are cleared.
+ */
 const answersBytesMax = 16 * 1024 * 1024;
 const answerBytes = 64;
 
@@ -23,7 +26,10 @@ function remember(filter: TopicFilter, topic: string, isMatch: boolean): void {
   answers.set(filter, known.set(topic, isMatch));
 }
 
-/** Chooses the records of some patterns, and of those only the newest of each topic if the stream keeps no others. */
+/**
+ * Selects the records whose topics match some patterns. If the stream retains only the newest records of each topic, it
+ * also skips superseded ones.
+ */
 export class TopicFilter {
   readonly #patterns: readonly string[];
   readonly #newest: NewestPerTopic | undefined;
@@ -37,7 +43,7 @@ export class TopicFilter {
   }
 
   matches(topic: string, sequence: number): boolean {
-    // A record without a topic says that events are missing, which concerns every reader.
+    // A record without a topic is a gap marker, which every reader gets.
     return (topic === '' || this.#isWanted(topic)) && this.#newest?.isKept(topic, sequence) !== false;
   }
 
@@ -50,7 +56,10 @@ export class TopicFilter {
     return isMatch;
   }
 
-  /** Returns the matching records as batches, one for each run of neighbours, without copying them. Gaps stay. */
+  /**
+   * Returns the matching records without copying them, as one batch for each run of consecutive records. Gaps are
+   * passed through.
+   */
   select(batches: readonly LogBatch[]): readonly LogBatch[] {
     return batches.flatMap((batch): readonly LogBatch[] => {
       return batch.kind === 'gap' ? [batch] : this.#selectRecords(batch);

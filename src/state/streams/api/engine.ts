@@ -1,6 +1,6 @@
 /**
- * The inner parts of streams that edges and the queues of bridges are built on. Importing this file loads all of them,
- * so it is only for code that runs when streams do.
+ * The internals of streams that edges and the queues of bridges are built on. Importing this file loads all of them, so
+ * import it only from code that runs when streams do.
  */
 export { checkAppendOptions } from '../append-options.js';
 export type { AppendQueue, StoreBatch } from '../append-queue.js';

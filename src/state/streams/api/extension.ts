@@ -4,7 +4,10 @@ import type { Log } from '../../../io/storage/log.js';
 import type { StreamDefinition } from '../api.js';
 import type { NodeStreams } from '../node-streams.js';
 
-/** What carries records between clusters. It starts and stops with the streams, because it must hold their records first. */
+/**
+ * The extension that transfers records between clusters. It starts and stops with the streams, because it must protect
+ * their records before retention can delete them.
+ */
 export interface StreamsExtension {
   /** The name of this node as an edge. */
   readonly edge: string | undefined;
@@ -17,5 +20,8 @@ export interface StreamsExtension {
   stop(): void;
 }
 
-/** Its value makes the extension. `streams` works from the first call of a method on. */
+/**
+ * The extension point, whose value is a factory of the extension. `streams` may be called only once a method of the
+ * extension has been called.
+ */
 export const streamsExtension: ExtensionPoint<(streams: () => NodeStreams) => StreamsExtension> = { name: 'streams' };

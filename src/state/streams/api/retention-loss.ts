@@ -5,7 +5,10 @@ import type { StreamDefinition } from '../api.js';
 
 type Retained = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 
-/** What a stream gives up with another definition. The limits are those of one partition. */
+/**
+ * Describes the records that a change of the definition would delete. The returned `limits` are the previous ones, for
+ * one partition.
+ */
 export function findRetentionLoss(before: Retained, after: Retained, what = 'records'): DataLoss {
   const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
     ageMs: (limit) => `${what} older than ${durationToText(limit)}`,
@@ -19,7 +22,7 @@ export function findRetentionLoss(before: Retained, after: Retained, what = 'rec
 
 function toLimits({ retention = {}, whenFull }: Retained, partitions: number): KeptLimits {
   const { ageMs, eventsPerTopic, untilAcknowledged } = retention;
-  // A stream that refuses deletes nothing at these limits.
+  // With `whenFull: refuse`, nothing is deleted at these limits.
   const divide = (limit?: number): number | undefined =>
     whenFull === 'refuse' ? undefined : limit && Math.ceil(limit / partitions);
   const acknowledged = untilAcknowledged === true ? 0 : undefined;

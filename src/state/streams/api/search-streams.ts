@@ -8,7 +8,10 @@ import { strictStreamsPath } from './strict-replicas.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
-/** Reports the streams that belong to tenants, also those whose nodes are away. Consumers and replicas go with their stream. */
+/**
+ * Adds the streams of tenants to a search, including those whose nodes are offline. Consumers and replicas are removed
+ * with their stream.
+ */
 export async function searchStreams(
   host: FeatureHost,
   search: TenantSearch,
@@ -31,12 +34,15 @@ export async function searchStreams(
   }
 }
 
-/** The size of a stream if this node is its leader, or else 0. */
+/** Returns the size of a stream if this node is its leader, and otherwise 0. */
 export function findLeaderBytes(host: FeatureHost, name: string): number {
   return host.find(streamsRef)?.streams.local?.findHosted(name)?.leader.log.bytes ?? 0;
 }
 
-/** Does the part of this node in the removal of a stream. It gives up a stream whose leader is declared lost. */
+/**
+ * Does this node's part of the removal of a stream. If the leader is declared lost and this node has no replica, it
+ * only forgets the stream.
+ */
 export async function removeStream(host: FeatureHost, name: string): Promise<void> {
   const { streams } = await host.use(streamsRef);
   const { directory, sinks } = streams.parts;

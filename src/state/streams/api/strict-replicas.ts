@@ -1,7 +1,7 @@
 import { readField } from '../../../base/errors.js';
 import type { Registry } from '../../registry/api.js';
 
-/** Each strict stream has a key below this one, which lists its replicas. */
+/** Registry path with one child key for each strict stream, which lists its replicas. */
 export const strictStreamsPath = '/streams';
 
 /** The strict streams that list this node as their leader or as an in-sync replica. Rejects like `Registry.list`. */
@@ -17,7 +17,7 @@ function listsNode(text: string, node: string): boolean {
   try {
     entry = JSON.parse(text);
   } catch {
-    // A program may keep keys of its own here.
+    // A program may store its own keys under this path.
     return false;
   }
   const nodes = readField(entry, 'nodes');

@@ -2,7 +2,9 @@ import { hashText } from '../../../base/hash.js';
 
 const seeds = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2c1b3c6d];
 
-/** A set of texts with a fixed size, outside of the heap. It can take a text for a member that is none, but never the reverse. */
+/**
+ * A fixed-size set of strings, stored outside the heap. `mayHave` can give false positives, but never false negatives.
+ */
 export class BloomFilter {
   readonly #bytes: Uint8Array;
 

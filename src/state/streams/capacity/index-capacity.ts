@@ -6,15 +6,15 @@ import { capacityMetrics } from './capacity-metrics.js';
 
 type CapacityParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
 
-/** What an index is for. */
+/** The purpose of an index: `eventsPerTopic` (`topics`), `expect`, or deduplication (`ids`). */
 export type IndexKind = 'topics' | 'expect' | 'ids';
 
-/** An index that takes a part of the capacity. */
+/** An index that uses a part of the heap budget. */
 export interface CapacityUser {
   readonly stream: string;
   readonly kind: IndexKind;
   readonly bytes: number;
-  /** Frees this number of bytes, or all that it has. */
+  /** Evicts the oldest entries, until this many bytes are freed or the index is empty. */
   forget(bytes: number): void;
 }
 
@@ -25,16 +25,20 @@ const texts: Readonly<Record<IndexKind, { readonly name: string; readonly effect
 };
 
 /**
- * The heap that the indexes of all leaders and followers of a node share. When it is full, the largest index forgets its oldest entries. A refusal
- * would not do: a follower and a stream that opens cannot refuse their records, and one flood would lock out all later topics.
+ * The heap budget that the indexes of all leaders and followers of a node share. When it is exceeded, the largest index
+ * evicts its oldest entries. Rejecting records would not work: a follower or a stream that is opening cannot reject its
+ * records, and one flood would lock out all later topics.
  */
 export class IndexCapacity {
   readonly #parts: CapacityParts;
   /** The owner of each index: its tenant, or else its stream. */
   readonly #owners = new Map<CapacityUser, string>();
+  /** The functions that clear the warnings of indexes that have evicted entries. */
   readonly #concerns = new Map<CapacityUser, () => void>();
   #bytes = 0;
+  /** The total size above which the heap is checked next. */
   #lookAtBytes = 0;
+  /** The growth between two checks of the heap. */
   #stepBytes = 0;
 
   constructor(parts: CapacityParts) {
@@ -52,14 +56,17 @@ export class IndexCapacity {
     this.#concerns.delete(user);
   }
 
-  /** An index has grown or shrunk. If it has grown, any index may have to forget entries before this returns. */
+  /**
+   * Records that an index has grown or shrunk. If it has grown, any index may have to evict entries before this
+   * returns.
+   */
   count(bytes: number): void {
     this.#bytes += bytes;
     if (bytes <= 0) this.#lookAtBytes = Math.min(this.#lookAtBytes, this.#bytes + this.#stepBytes);
     else if (this.#bytes > this.#lookAtBytes) this.#look();
   }
 
-  /** An index has forgotten entries that were still of use. */
+  /** Counts and warns that an index has evicted entries that were still needed. */
   report(user: CapacityUser, count: number): void {
     const { metrics, logger, concerns } = this.#parts;
     const { stream, kind } = user;
@@ -76,17 +83,20 @@ export class IndexCapacity {
 
   #look(): void {
     const heap = this.#parts.readHeap?.();
-    // Only a small part is forgotten at a time, so that each step is short.
+    // Evict only a small part at a time, so that each step is short.
     this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
     if (heap !== undefined && this.#bytes > shareOfHeap('streamIndexesUnderPressure', heap.limitBytes)) {
       const isNear = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearShare;
-      // More than has come, so that the indexes shrink when the rest of the process grows.
+      // Free more than was added, so that the indexes shrink when the rest of the process grows.
       if (isNear || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) this.#free(2 * this.#stepBytes);
     }
     this.#lookAtBytes = this.#bytes + this.#stepBytes;
   }
 
-  /** The largest owner comes first, so a tenant gets no more capacity by more streams. */
+  /**
+   * Evicts entries, starting with the largest owner, so that a tenant cannot get more of the budget by having more
+   * streams.
+   */
   #free(bytes: number): void {
     const sums = new Map<string, number>();
     for (const [user, owner] of this.#owners) sums.set(owner, (sums.get(owner) ?? 0) + user.bytes);
@@ -95,7 +105,7 @@ export class IndexCapacity {
     const goal = this.#bytes - bytes;
     for (const { user } of all) {
       if (this.#bytes <= goal) return;
-      // The newest entries are the most useful ones.
+      // Evict at most half of an index, because its newest entries are the most useful ones.
       user.forget(Math.min(this.#bytes - goal, user.bytes / 2));
     }
   }
