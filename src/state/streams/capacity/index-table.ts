@@ -1,30 +1,40 @@
 import { copyText, utf8Length } from '../../../base/text.js';
 import type { IndexKind, IndexCapacity, CapacityUser } from './index-capacity.js';
 
-/** Where the indexes of a stream count. Without an `IndexCapacity`, their bytes have no limit. */
+/**
+ * The stream that owns an index, and the heap budget that the index counts against. Without `capacity`, its bytes have
+ * no limit.
+ */
 export interface IndexPlace {
   readonly stream: string;
   readonly capacity: IndexCapacity | undefined;
 }
 
-/** What differs between the indexes. */
+/** The behaviour that differs between the kinds of index. */
 export interface TableRules<Value> {
   readonly kind: IndexKind;
-  /** Above it, the oldest entry is deleted, which is no shortage. */
+  /** Maximum number of entries. Above it, the oldest entry is deleted, which is not reported as a shortage of heap. */
   readonly sizeMax?: number;
-  /** The bytes of a value that is more than a number. */
+  /** Returns the heap bytes of a value. Not needed if the values are numbers. */
   readonly weigh?: (value: Value) => number;
-  /** An entry had no capacity. Returns true if it was still of use. */
+  /** Called for an entry that is evicted to free memory. Returns true if the entry was still useful. */
   readonly onForgotten: (key: string, value: Value) => boolean;
 }
 
-/** An entry with the head of its key. A map whose entries change has up to four places for each. */
+/**
+ * Heap bytes of one entry, including the string header of its key. A `Map` whose entries change has up to four slots
+ * per entry.
+ */
 const entryBytes = 144;
-/** A larger `Map` can throw when it grows. */
+/** Hard limit on the number of entries, because a larger `Map` can throw when it grows. */
 const entriesMax = 8_000_000;
+/** Bytes that a table evicts in one step when it exceeds its own limits. */
 const stepBytes = 1024 * 1024;
 
-/** The entries of an index, which are forgotten in the order in which they came. Keys MUST come from `shortenKey`. */
+/**
+ * The entries of one index, with their heap usage. They are evicted in insertion order. Keys MUST come from
+ * `shortenKey`.
+ */
 export class IndexTable<Value> implements CapacityUser {
   readonly stream: string;
   readonly kind: IndexKind;
@@ -33,7 +43,10 @@ export class IndexTable<Value> implements CapacityUser {
   #capacity: IndexCapacity | undefined;
   #bytes = 0;
   #bytesMax = Infinity;
-  /** Kept only while each new entry moves it. A new one would pass all deleted entries again, and a resting one holds old memory. */
+  /**
+   * Iterator at the oldest entry, cached only while every insertion advances it. A new iterator would have to skip all
+   * deleted entries again, and an idle one retains old memory.
+   */
   #oldest: Iterator<[string, Value], undefined> | undefined;
 
   constructor({ stream, capacity }: IndexPlace, rules: TableRules<Value>) {
@@ -56,7 +69,7 @@ export class IndexTable<Value> implements CapacityUser {
     return this.#entries.values();
   }
 
-  /** The key MUST be new. */
+  /** Inserts an entry. The key MUST be new. */
   add(key: string, value: Value): void {
     this.#entries.set(copyText(key), value);
     let bytes = this.#weigh(key, value);
@@ -67,12 +80,12 @@ export class IndexTable<Value> implements CapacityUser {
     this.count(bytes);
   }
 
-  /** The key MUST be known, and the value MUST weigh the same. */
+  /** Replaces a value. The key MUST exist, and the new value MUST have the same weight. */
   replace(key: string, value: Value): void {
     this.#entries.set(key, value);
   }
 
-  /** A value has changed its weight by these bytes. */
+  /** Records that the entries have grown by `bytes`, or shrunk if it is negative. Growth may evict entries. */
   count(bytes: number): void {
     this.#bytes += bytes;
     this.#capacity?.count(bytes);
@@ -97,7 +110,10 @@ export class IndexTable<Value> implements CapacityUser {
     this.count(-this.#bytes);
   }
 
-  /** Gives the capacity back. The last readers still get answers, and a scan that still runs adds little. */
+  /**
+   * Returns the table's bytes to the shared capacity. The remaining readers can still use the entries, and a scan that
+   * is still running can add at most `stepBytes`.
+   */
   release(): void {
     this.#capacity?.leave(this);
     this.#capacity = undefined;

@@ -11,18 +11,27 @@ import { checkTenantCapacity } from './tenant-capacity.js';
 
 type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 
-/** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition and the routes. */
+/**
+ * Estimated heap bytes of each part of a stream. For a stream that is stored on other nodes (`known`), a node holds
+ * only the definition and the routes.
+ */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
-/** The row of a replicated stream also names their nodes. */
+/** Bytes reserved for the node names of the replicas, which the directory row of a replicated stream also contains. */
 const copyNamesBytes = 512;
 
-/** The heap that the streams of one node take. It limits only new streams and larger definitions, so that stored ones always open. */
+/**
+ * Tracks the heap that the streams of one node use. Only new streams and larger definitions are refused, so stored
+ * streams always open.
+ */
 export class StreamCapacity {
   readonly #parts: CapacityParts;
   readonly #holdsCopy: (name: string) => boolean;
   readonly #weights = new Map<string, number>();
   #bytes = 0;
-  /** From the first definition on, because most nodes define nothing. */
+  /**
+   * Unsubscribes from the directory. The subscription starts with the first definition, because most nodes define no
+   * stream.
+   */
   #unlisten: Unlisten | undefined;
 
   constructor(parts: CapacityParts, holdsCopy: (name: string) => boolean) {
@@ -30,12 +39,15 @@ export class StreamCapacity {
     this.#holdsCopy = holdsCopy;
   }
 
-  /** Runs `store` if this node can keep a stream with the definition. Otherwise it rejects with `too-large` or `overloaded`. */
+  /**
+   * Runs `store` if this node has capacity for a stream with this definition. Otherwise rejects with `too-large` or
+   * `overloaded`.
+   */
   async admit(name: string, definition: StreamDefinition, store: () => Promise<void>): Promise<void> {
     this.#checkLength(name, definition);
     const heap = this.#parts.readHeap?.();
     if (heap === undefined) return store();
-    // The documents of one `apply` were checked before the first of them was stored.
+    // Check again: `apply` checks all its documents before it stores the first one, so that check missed their sum.
     checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#follow();
     const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
@@ -44,7 +56,7 @@ export class StreamCapacity {
       const text = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;
       throw new ClusterError('overloaded', text, { ran: false });
     }
-    // Definitions that come together would all find capacity.
+    // Reserve the bytes while storing. Concurrent definitions would otherwise all see the same free capacity.
     this.#bytes += more;
     try {
       return await store();
@@ -57,7 +69,9 @@ export class StreamCapacity {
     this.#unlisten?.();
   }
 
-  /** A stream that is stored and cannot be announced would fail each later start. */
+  /**
+   * Rejects a definition that is too large to announce. If it were stored, every later start of the node would fail.
+   */
   #checkLength(name: string, definition: StreamDefinition): void {
     const { self: leader, clock } = this.#parts;
     const bytes = countPlaceBytes({ home: leader, definition, createdMs: clock.wallMs() });
@@ -85,7 +99,7 @@ export class StreamCapacity {
   }
 }
 
-/** A follower weighs as much as its leader, which it may become. */
+/** Estimates the heap bytes of a stream. A follower counts as much as a leader, because it may become one. */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
   // The patterns of sources are not expanded.

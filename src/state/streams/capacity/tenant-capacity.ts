@@ -8,17 +8,17 @@ import type { StreamDirectory } from '../stream-directory.js';
 
 const weights = new WeakMap<StreamDefinition, number>();
 
-/** A stream with the patterns that it shall have. */
+/** A stream with the topic patterns that its new definition requests. */
 interface WantedStream {
   readonly name: string;
   readonly topics: readonly string[];
-  /** Each partition has all patterns. */
+  /** Number of partitions. Each partition has all patterns. */
   readonly partitions?: number | undefined;
 }
 
 /**
- * Throws `too-large` if the patterns of a tenant's streams would pass their quota of the heap. Those of all nodes count, because each node routes
- * by them. A stream may always keep its size.
+ * Throws `too-large` if the patterns of a tenant's streams would exceed the tenant's share of the heap. Streams on all
+ * nodes count, because every node routes by their patterns. A definition that does not grow always passes.
  */
 export function checkTenantCapacity(
   directory: StreamDirectory,

@@ -5,7 +5,7 @@ import { eventToLine } from '../../../host/commands/event-line.js';
 import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.js';
 import type { StreamItem } from '../stream-access.js';
 
-/** A stream with its definition, consumers and hub. */
+/** Formats a stream with its definition, partitions, consumers and upload to the hub. */
 export function streamToLines(info: StreamInfo): readonly string[] {
   const { definition, consumers = [], upstream = [], stoppedSources = [], partitions = [] } = info;
   const details = [
@@ -18,7 +18,7 @@ export function streamToLines(info: StreamInfo): readonly string[] {
   return [streamToLine(info), ...details.map((line) => `  ${line}`)];
 }
 
-/** A stream in a list. */
+/** Formats a stream as one line of a list. */
 export function streamToLine({
   name,
   home: leader,
@@ -56,12 +56,12 @@ function partitionsToLine(name: string, partitions: readonly StreamInfo[]): stri
   return `${head} at ${leaders}: ${records} records, ${bytes} bytes`;
 }
 
-/** What follows a sequence. It is empty for a stream without partitions. */
+/** Returns the suffix to print after a sequence. It is empty for a stream without partitions. */
 export function ofPartition(partition: number | undefined): string {
   return partition === undefined ? '' : ` of partition ${partition}`;
 }
 
-/** A consumer with its position. */
+/** Formats a consumer with its position and counters. */
 export function consumerToLine(consumer: ConsumerInfo): string {
   const { name, position, pending, inFlight, oldestMs, redelivered, deadLettered, members } = consumer;
   const trouble = deadLettered > 0 ? pc.red(`, ${deadLettered} given up`) : '';
@@ -69,7 +69,10 @@ export function consumerToLine(consumer: ConsumerInfo): string {
   return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${trouble}, ${members} programs`;
 }
 
-/** How far the hub is. While it is away, the numbers are what this edge knows, and the line says since when. */
+/**
+ * Formats the progress of the upload to the hub. While the hub is unreachable, the numbers are the last that this edge
+ * knows, and the line says since when.
+ */
 function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceMs, stopped }: UpstreamInfo): string {
   const to = target === undefined ? 'to the hub' : `to ${pc.cyan(target)} of the hub`;
   const age = waiting === 0 ? '' : `, ${waitingBytes} bytes, oldest ${Math.round(oldestMs / 1000)} s`;
@@ -77,7 +80,7 @@ function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceM
   return `${to}: ${waiting} waiting${age}${since}${stopped === undefined ? '' : pc.red(`, stopped: ${stopped}`)}`;
 }
 
-/** An event or a gap. */
+/** Formats an event or a gap. */
 export function itemToLine(item: StreamItem): string {
   if ('event' in item) {
     const { sequence, timeMs, partition } = item.event;

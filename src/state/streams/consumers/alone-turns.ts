@@ -1,27 +1,31 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 
-/** A member of a consumer, as the other members on its node see it. */
+/** A member of a consumer on this node, as `AloneTurns` controls it. */
 export interface LocalMember {
-  /** True while its program has events that are not settled. */
+  /** True while the member's program has unsettled events. */
   readonly isBusy: boolean;
-  /** Its turn has come. It MUST call `onIdle` when the event is settled. */
+  /** Starts the member's exclusive turn. The member MUST call `onIdle` when the event is settled. */
   beginTurn(): void;
-  /** It may pass events to its program again. */
+  /** Lets the member pass events to its program again. */
   resume(): void;
-  /** Its program has not settled its events in time, and may never do that. */
+  /** Stops counting the member's unsettled events. Its program has not settled them in time, and may never do so. */
   forgetOpen(): void;
 }
 
-/** Longest wait for running handlers before a turn, and longest turn. A handler may wait for another consumer of its node. */
+/**
+ * Limit on both the wait for running handlers before a turn and the turn itself. A handler may be waiting for another
+ * consumer on its node, which would deadlock.
+ */
 const waitMsMax = 30_000;
 
 /**
- * An event that must be alone may kill the process, or die with it. So it runs while no other event of any consumer runs on the node, and such events
- * take turns. Between two turns, the other events that have waited begin.
+ * Runs events that are suspected of crashing the process in isolation. Such an event may kill the process, or die
+ * because another one does. It therefore gets an exclusive turn, in which no other event of any consumer runs on the
+ * node. Between two turns, the ordinary events that have waited are started.
  */
 export class AloneTurns {
   readonly members: Set<LocalMember> = new Set();
-  /** While it is true, members pass no other events to their programs. */
+  /** True while a turn is requested or running. Members then pass no other events to their programs. */
   isHolding = false;
   readonly #clock: Clock;
   readonly #waiting = new Set<LocalMember>();
@@ -32,19 +36,19 @@ export class AloneTurns {
     this.#clock = clock;
   }
 
-  /** The member has an event that must be alone. */
+  /** Requests a turn for a member that has an event which must run in isolation. */
   ask(member: LocalMember): void {
     if (member !== this.#running) this.#waiting.add(member);
     this.#hold();
   }
 
-  /** The member has settled its events. */
+  /** Reports that the member has settled all its events. */
   onIdle(member: LocalMember): void {
     if (member === this.#running) this.release(member);
     else this.#check();
   }
 
-  /** The member needs no turn any more. */
+  /** Ends the member's turn, or withdraws its request for one. */
   release(member: LocalMember): void {
     if (!this.isHolding) return;
     this.#waiting.delete(member);
@@ -52,7 +56,7 @@ export class AloneTurns {
     this.#cancelTimer?.();
     this.#running = undefined;
     this.isHolding = false;
-    // In this order, because a member that waits for a turn holds the others again.
+    // Resume the other members first, because `#hold` pauses them again if a member is waiting for a turn.
     for (const one of this.members) if (one !== member && !this.#waiting.has(one)) one.resume();
     this.#hold();
     return member.resume();

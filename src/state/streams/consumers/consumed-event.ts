@@ -8,10 +8,10 @@ import type { Settlement } from '../stream-host.js';
 import type { Duration } from '../../../config/units.js';
 import { findGivenMs } from '../../../config/given-time.js';
 
-/** Longest pause that a program may ask for: 24 days, the longest of a timer. */
+/** Longest redelivery delay that a program may request: about 23 days, just below the limit of a timer. */
 const laterMsMax = 2_000_000_000;
 
-/** An event with the ways to settle it. */
+/** An event that a consumer has delivered, with the methods that settle it. */
 export class ConsumedEvent implements Delivery {
   readonly topic: string;
   readonly value: unknown;
@@ -42,8 +42,9 @@ export class ConsumedEvent implements Delivery {
   }
 
   /**
-   * Keeps an event that the program has not seen yet from using up its attempts, until the result is called or `maxMs` have passed. If the event is
-   * not taken then, another member gets it.
+   * Keeps extending the `ackWait` deadline of an event that the program has not seen yet, so that it does not use up
+   * its attempts. This ends after `maxMs`, or when the returned function is called. If that function gets `isTaken`
+   * false, the event is handed back for another member.
    */
   static hold(
     event: StreamEvent,
@@ -54,7 +55,7 @@ export class ConsumedEvent implements Delivery {
     assert(#session in event, 'a consumer gives events that can be settled');
     const { sequence } = event;
     const untilMs = clock.now() + maxMs;
-    // If the leader is away the event comes again, whatever is said now.
+    // A failure needs no handling: if the leader is unreachable, the event is redelivered anyway.
     const settle = (settlement: Settlement): Promise<void> => event.#session.settle(settlement).catch(() => cancel());
     const cancel = every(clock, renewMs, () => {
       if (clock.now() < untilMs) void settle({ kind: 'working', sequence });
@@ -84,7 +85,7 @@ export class ConsumedEvent implements Delivery {
   }
 
   stillWorking(): void {
-    // If the leader is away the event comes again, whatever is said now.
+    // A failure needs no handling: if the leader is unreachable, the event is redelivered anyway.
     this.#session.settle({ kind: 'working', sequence: this.sequence }).catch(() => undefined);
   }
 }

@@ -27,39 +27,58 @@ import type { StreamCounts } from '../stream-counts.js';
 import type { MemberPort, MemberSink, Settlement } from '../stream-host.js';
 import type { TopicFilter } from '../topic-filter.js';
 
-/** Where an event goes that nobody could handle. */
+/** Appends an event that could not be handled to the dead-letter stream. */
 export type Bury = (record: RecordBatch, why: { readonly attempt: number; readonly reason: string }) => Promise<void>;
 
-/** What a consumer needs of its leader. */
+/** The dependencies that a consumer gets from the leader of its stream. */
 export interface ConsumerParts {
   readonly name: string;
   readonly stream: string;
   readonly log: Log;
-  /** See `CopiedStorage.patientLog`. */
+  /**
+   * Reads like `log`, but waits at corrupt records while a node that may have them is offline. Only replicated streams
+   * have it.
+   */
   readonly patientLog?: Pick<Log, 'read'> | undefined;
-  /** Its stored options. */
+  /** Returns the consumer's stored options. */
   readonly settings: () => StoredSettings;
-  /** Replaces stored options by those that a program gives. Throws if the disk refuses. */
+  /** Replaces the stored options with those of a program. Throws if the write fails. */
   readonly changeSettings: (given: ConsumerSettings) => void;
   readonly filter: TopicFilter | undefined;
-  /** Where a new consumer begins. */
+  /** Sequence at which a new consumer starts. */
   readonly start: number;
   readonly store: StreamState;
-  /** The table with the states of this stream's consumers. */
+  /** The table with the stored states of all consumers of this stream. */
   readonly states: StateTable;
   readonly bury: Bury;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: Concerns;
   readonly counts: StreamCounts;
-  /** Called when everything before the position is finished and stored. */
+  /** Called each time the consumer's state has been stored, so its position may have advanced. */
   readonly onPosition: () => void;
 }
 
-/** Runs one consumer on the leader of its stream: reads the log, hands events to members, stores what is finished. */
+/**
+ * Runs one consumer on the leader of its stream. `HostedStream` creates it, and programs on any node `join` it as
+ * members.
+ *
+ * `ConsumerMachine` decides which member gets which event. This class is its driver: it reads the log, sends
+ * deliveries, applies settlements, stores the state and writes dead letters. Changes are batched into one `#run` per
+ * turn of the event loop.
+ *
+ * Deliveries are suspended:
+ * - while attempts are stored ahead of their delivery (`#isHolding`);
+ * - while the state cannot be stored (`#endPause`), which is retried;
+ * - from `finishDeliveries` on (`#onFinished`), while members can still settle;
+ * - for good after `stop` or `discard` (`#isStopped`).
+ *
+ * Delivery is at least once. `settle` resolves only when the new state is stored, and an event is finished as a dead
+ * letter only after the dead-letter stream has it.
+ */
 export class ConsumerCoordinator {
   readonly name: string;
-  /** The stored position lay behind the end of the stream. */
+  /** True if the stored position was beyond the end of the stream, and was moved back. */
   readonly wasAhead: boolean;
   readonly #parts: ConsumerParts;
   readonly #machine: ConsumerMachine;
@@ -71,27 +90,34 @@ export class ConsumerCoordinator {
     bury: (sequence, attempt, reason, hasCrashed) => void this.#bury(sequence, attempt, reason, hasCrashed),
     forget: (sequence) => void this.#reader.records.delete(sequence),
   };
-  /** When the event at a position was stored; 0 while unknown. */
+  /** Cached append time of the oldest unfinished event. `timeMs` is 0 while it is unknown. */
   #oldest: { readonly sequence: number; readonly timeMs: number } = { sequence: 0, timeMs: 0 };
   #lastMember = 0;
   #isReading = false;
+  /** True while a `#run` is scheduled for the end of this turn of the event loop. */
   #isTurnPlanned = false;
+  /** True if the state has changes that still have to be saved. */
   #isChanged = false;
+  /** True if the state table has a row with this consumer's notes (crash counts and remaining retry delays). */
   #hasNotes: boolean;
-  /** Deliveries wait until they are stored. */
+  /** True while deliveries wait for their attempts to be stored. */
   #isHolding = false;
   #isStopped = false;
-  /** Stores that have begun and not ended. */
+  /** Number of `#store` calls in progress. */
   #storing = 0;
-  /** Set from `finishDeliveries` on, and nothing is delivered then. */
+  /** Ends the wait of `finishDeliveries`. Once it is set, nothing more is delivered. */
   #onFinished: (() => void) | undefined;
   readonly #alarm: Alarm;
-  /** Set while the position cannot be stored. Nothing is delivered then, because each event would only use up its attempts. */
+  /**
+   * Ends the pause that lasts while the position cannot be stored. Nothing is delivered during it, because each event
+   * would only use up its attempts.
+   */
   #endPause: (() => void) | undefined;
-  /** Set while the stream cannot be read. */
+  /** Clears the warning that the stream cannot be read. Set while that warning is raised. */
   #clearReadFault: (() => void) | undefined;
+  /** Earliest time for the next read after a failed one. */
   #readsAtMs = 0;
-  /** Set while an event cannot go to the dead-letter stream. */
+  /** Clears the warning that an event cannot be appended to the dead-letter stream. */
   #clearBuryFault: (() => void) | undefined;
 
   constructor(parts: ConsumerParts) {
@@ -107,7 +133,7 @@ export class ConsumerCoordinator {
         `the position of consumer ${parts.name} of stream ${parts.stream} cannot be read`,
       );
     }
-    // A power failure can take records that the consumer had. Others get their sequences.
+    // A power failure can lose records that the consumer has already handled. New records reuse their sequences.
     const end = parts.log.next;
     const isAhead = known.position > end;
     this.wasAhead = isAhead;
@@ -133,18 +159,18 @@ export class ConsumerCoordinator {
     if (stored === undefined || isAhead) this.#save();
   }
 
-  /** The state with which the consumer goes on if its leader ends now. */
+  /** The state from which the consumer would resume if its leader stopped now. */
   get state(): ConsumerState {
     return this.#reader.complete(this.#machine.state());
   }
 
-  /** Everything before it is finished. */
+  /** The lowest unfinished sequence. All events before it are finished. */
   get position(): number {
     const { position, open } = this.state;
     return open.reduce((least, { sequence }) => Math.min(least, sequence), position);
   }
 
-  /** See `MemberOptions.isVacant`. */
+  /** True if the consumer has no members, and none is likely to rejoin. */
   get isVacant(): boolean {
     return this.#options.isVacant;
   }
@@ -164,7 +190,9 @@ export class ConsumerCoordinator {
     };
   }
 
-  /** The numbers for the metrics. The age of an event that nobody has read yet follows one reading later. */
+  /**
+   * Returns the values for the metrics. If the oldest event is not in memory, its age appears only in the next reading.
+   */
   reading(): Reading<'stream' | 'consumer'> {
     void this.#findOldest();
     const { delivered, redelivered, deadLettered } = this.#machine;
@@ -175,7 +203,7 @@ export class ConsumerCoordinator {
     };
   }
 
-  /** See `ConsumerRequest` for `takesTurns`. */
+  /** Adds a member. `takesTurns` says that it supports `Deliveries.needsTurn`, which earlier releases do not. */
   join(sink: MemberSink, given: ConsumerSettings, takesTurns: boolean): MemberPort {
     const removeOptions = this.#options.add(given);
     const id = (this.#lastMember += 1);
@@ -199,22 +227,25 @@ export class ConsumerCoordinator {
     };
   }
 
-  /** Resolves when it is stored that the events are finished. */
+  /** Applies settlements. Resolves when the resulting state is stored. */
   settle(settlements: readonly Settlement[], member?: number): Promise<void> {
-    // The position may belong to a new consumer of this name.
+    // After a stop, the stored position may belong to a new consumer with this name.
     if (this.#isStopped) return Promise.reject(new ClusterError('unavailable', `consumer ${this.name} was stopped`));
     for (const settlement of settlements) this.#settleOne(settlement, member);
     this.#planTurn();
     return this.#isChanged ? this.#store() : Promise.resolve();
   }
 
-  /** Before `stop`: delivers nothing more, and waits until the members have settled their events, which the next leader would deliver again. */
+  /**
+   * Prepares for `stop`: ends deliveries and waits until the members have settled their events, which the next leader
+   * would otherwise redeliver.
+   */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     if (this.#isFinished()) this.#onFinished = () => undefined;
     else await waitFor(this.#parts.clock, timeoutMs, (done) => void (this.#onFinished = done));
   }
 
-  /** Ends the consumer at this leader. `error` says why to its members. */
+  /** Saves the state and stops the consumer on this leader. The members get `error` as the reason. */
   stop(error: ClusterError): void {
     if (this.#isStopped) return;
     try {
@@ -230,7 +261,7 @@ export class ConsumerCoordinator {
     this.discard(error);
   }
 
-  /** Like `stop`, but stores nothing: the position was replaced or deleted. */
+  /** Like `stop`, but stores nothing. Used when the position was replaced or deleted. */
   discard(error: ClusterError): void {
     this.#isStopped = true;
     this.#alarm.stop();
@@ -253,7 +284,10 @@ export class ConsumerCoordinator {
     return sequence === this.position && timeMs > 0 ? Math.max(0, this.#parts.clock.wallMs() - timeMs) : 0;
   }
 
-  /** Finds out when the oldest unfinished event was stored: in memory, or on the disk while no member has asked for it. */
+  /**
+   * Updates `#oldest` with the append time of the oldest unfinished event. The record is read from disk if it is not in
+   * memory yet.
+   */
   async #findOldest(): Promise<void> {
     const { position } = this;
     const { log, logger, stream } = this.#parts;
@@ -324,11 +358,11 @@ export class ConsumerCoordinator {
       const error = ClusterError.from(cause, 'disk-failed');
       this.#isChanged = true;
       this.#pause(error);
-      // The events stay finished, and a later try stores that.
+      // The events stay finished in memory, and a retry stores that.
       throw begun(error);
     } finally {
       this.#storing -= 1;
-      // In the next turn, so that the member gets its answer before the end.
+      // Finish in the next turn, so that the member gets its response before the consumer stops.
       if (this.#onFinished !== undefined) this.#planTurn();
     }
     this.#parts.onPosition();
@@ -353,7 +387,7 @@ export class ConsumerCoordinator {
       await this.#store();
       this.#endPause?.();
     } catch {
-      // The warning of the pause names the cause.
+      // The warning that `#pause` raised already reports the cause.
       alarm.set(this.#now() + retryMs);
     }
   }
@@ -369,7 +403,7 @@ export class ConsumerCoordinator {
     });
   }
 
-  /** Everything that happens in one turn of the event loop leads to one round of deliveries. */
+  /** Schedules `#run`, so that all changes in one turn of the event loop lead to one round of deliveries. */
   #planTurn(): void {
     if (this.#isTurnPlanned || this.#isStopped) return;
     this.#isTurnPlanned = true;
@@ -403,7 +437,8 @@ export class ConsumerCoordinator {
     try {
       await this.#store();
     } catch {
-      // The warning of the pause names the cause. These attempts are counted in memory, so they are made.
+      // The warning that `#pause` raised reports the cause. The attempts are already counted in memory, so deliver
+      // anyway.
     }
     this.#isHolding = false;
     for (const { records } of this.#members.values()) {
@@ -477,7 +512,7 @@ export class ConsumerCoordinator {
     }
   }
 
-  /** A method, because the answer can change while another one waits. */
+  /** A method and not a field access, because TypeScript would keep the field narrowed across an `await`. */
   #isRunning(): boolean {
     return !this.#isStopped;
   }
@@ -487,7 +522,7 @@ export class ConsumerCoordinator {
   }
 }
 
-/** One program that takes events, with what it gets at the end of the turn. */
+/** A program that has joined the consumer, with the deliveries that are buffered for it until the end of the turn. */
 interface Member {
   readonly sink: MemberSink;
   records: OpenRecord[];
@@ -504,6 +539,7 @@ function flush(member: Member, machine: ConsumerMachine): void {
   member.sink.deliver(machine.needsTurn(first.sequence) ? { chunk, attempts, needsTurn: true } : { chunk, attempts });
 }
 
+/** Merges records that are adjacent in the same batch into one batch each, without copying. */
 function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] {
   const batches: RecordBatch[] = [];
   let first: OpenRecord | undefined;
@@ -518,5 +554,5 @@ function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] 
 }
 
 const buryAgainMs = 5000;
-/** Pause after the disk has refused a read or a write. */
+/** Delay before a failed read or write is retried. */
 const retryMs = 1000;

@@ -15,7 +15,7 @@ import { consumersOf, type RunningConsumer, type RunningConsumers } from './runn
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Settlement } from '../stream-host.js';
 
-/** Events whose settlements go to the leader together. */
+/** Events whose settlements are sent to the leader in one batch. */
 interface SettledGroup {
   readonly stored: Promise<void>;
   count: number;
@@ -24,7 +24,10 @@ interface SettledGroup {
 interface HandlerOptions {
   readonly concurrencyMax: number;
   readonly onError: HandleOptions['onError'];
-  /** Its feature stops it, so the stop of the node neither ends it early nor waits for it. */
+  /**
+   * True for the handler of a built-in feature. The feature stops it, so a stopping node neither drains it nor waits
+   * for it.
+   */
   readonly isBuiltIn?: boolean;
 }
 
@@ -41,15 +44,25 @@ function inContext(
   };
 }
 
-/** A shorter value is not worth a walk. */
+/** Minimum stored size of a value whose heap usage is measured. Traversing a smaller value is not worth the cost. */
 const weighedBytesMin = 1024;
 
-/** Waits for one handler at a time. A frame of a stack shows only the name of its function, so each has its own name. */
+/**
+ * Awaits the promise of one handler call at a time, and settles its event. Each waiter has a unique function name,
+ * because an async stack trace shows only names and `awaitedBy` must identify the call.
+ */
 type Waiter = (sequence: number, attempt: number, result: PromiseLike<unknown>, heapBytes: number) => Promise<void>;
 
 let waiterCount = 0;
 
-/** Calls the handler of a program for each event of a consumer, and settles the event by the result. */
+/**
+ * Implements `StreamConsumer.handle`: calls a program's handler for each event of a consumer. The event is settled as
+ * done if the handler succeeds, and is retried later if it throws.
+ *
+ * The credit of the session limits the concurrency, and is renewed when the leader has responded to a settlement.
+ * Delivery also pauses while the values in running handlers exceed their share of the heap. After `stop`, events that
+ * still arrive are handed back without counting as attempts.
+ */
 export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #handle: (event: HandledEvent) => unknown;
   readonly #onError: HandleOptions['onError'];
@@ -61,11 +74,11 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #fields: { readonly stream: string; readonly consumer: string };
   readonly #running: RunningConsumers | undefined;
   readonly #heapBytesMax: number;
-  /** What the values of the running handlers take. */
+  /** Heap bytes of the values that running handlers hold. */
   #heapBytes = 0;
-  /** Events whose settlement the leader has not answered. */
+  /** Number of received events whose settlement the leader has not responded to yet. */
   #open = 0;
-  /** There are at most as many waiters as handlers have run at once. */
+  /** Function names of all waiters. Waiters are reused, so their number is at most the peak concurrency. */
   readonly #waiterNames = new Set<string>();
   readonly #idleWaiters: Waiter[] = [];
   /** The names of the waiters whose running handler awaits the stop of the node. */
@@ -106,17 +119,18 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     const { sequence } = event;
     this.#open += 1;
     if (this.#stopped !== undefined) {
-      // For another member, or for the next start.
+      // Hand the event back, for another member or for the next start.
       this.#settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
       return;
     }
     const timing = this.#latency?.begin(this.#clock);
     try {
-      // Before the handler can change the value. Bytes lie outside of the heap.
+      // Measure the value before the handler can mutate it. A `Uint8Array` is stored outside the heap.
       const isLight = valueBytes < weighedBytesMin || event.value instanceof Uint8Array;
       const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
-      // The event may come in the context of a writer, of a connection, or of the handler that has made space for it.
+      // Leave the current async context. It may be that of a writer, a connection, or the handler that freed the
+      // capacity.
       const result = runOutside(() =>
         this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed),
       );
@@ -203,7 +217,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   }
 
   #fail(sequence: number, attempt: number, error: unknown): void {
-    // Only the leader knows whether this attempt is the last one.
+    // The message is conditional because only the leader knows whether this attempt was the last.
     this.#logger.warn('a handler of a stream failed; the event is repeated if it has attempts left', {
       ...this.#fields,
       sequence,

@@ -2,7 +2,7 @@ import { declareHistogram } from '../../../io/metrics/declared-metric.js';
 
 /** The metrics of the node on which a consumer runs. */
 export const consumerMetrics = {
-  /** The node of the handler counts it, also if the handler fails. A `for await` loop is not timed. */
+  /** Recorded on the node of the handler, also if the handler fails. A `for await` loop is not timed. */
   handlerDuration: declareHistogram<'stream' | 'consumer'>(
     'scalebus_consumer_handler_duration_seconds',
     'Time that the handler of a consumer takes for an event',

@@ -14,10 +14,13 @@ export interface ConsumerSettings extends Partial<ConsumerRules> {
   readonly deadLetter?: string;
 }
 
-/** How far a consumer came with topics that it had: their events before `position` are finished, except those in `open`. */
+/**
+ * The progress of a consumer on topics that it had earlier. Their events before `position` are finished, except those
+ * in `open`.
+ */
 export interface TopicProgress extends ConsumerState {
   readonly patterns: readonly string[];
-  /** It only says where the consumer began, which never had these topics. */
+  /** Set if the entry only records where the consumer started. The consumer never had these topics. */
   readonly isStart?: true;
 }
 
@@ -26,12 +29,12 @@ export const allTopics: readonly string[] = ['/**'];
 
 /** The options of a consumer with their history, which earlier releases ignore. */
 export interface StoredSettings extends ConsumerSettings {
-  /** Those with which it was made, once they have changed. */
+  /** The options with which the consumer was created. Set only once they have changed. */
   readonly first?: ConsumerSettings;
   readonly earlier?: readonly TopicProgress[];
 }
 
-/** Checks what a program gave, and adds no default. Throws `invalid-options` or `invalid-topic`. */
+/** Validates the options of a program without adding defaults. Throws `invalid-options` or `invalid-topic`. */
 export function toSettings(options: ConsumerOptions): ConsumerSettings {
   const { from, topics, retry, ...rest } = read(consumerFields, options, { of: 'a consumer', withoutDefaults: true });
   if (options.retry !== undefined && (rest.attemptsMax ?? rest.retryMs ?? rest.retryMaxMs) !== undefined) {
@@ -49,7 +52,7 @@ function retryToRules({ attempts, backoffMs, backoffMaxMs }: Retry): Omit<Consum
   return withoutUndefined({ retryMs: backoffMs, retryMaxMs: backoffMaxMs, attemptsMax: attempts });
 }
 
-/** Returns the rules with every default. */
+/** Returns the delivery rules, with defaults for all missing options. */
 export function toRules(settings: ConsumerSettings): ConsumerRules {
   const usual = read(consumerFields, {});
   const all = { ...usual, ...retryToRules(usual.retry), ...settings };
@@ -58,8 +61,9 @@ export function toRules(settings: ConsumerSettings): ConsumerRules {
 }
 
 /**
- * The options that a program asks for. One that it leaves out has the value with which the consumer was made, so a program means the same before a
- * deploy and after its rollback. But such a program may as well be newer than the current topics, so it gets those too.
+ * Completes the options of a program. An omitted option gets the value with which the consumer was created, so a
+ * program means the same before a deploy and after its rollback. A program that omits `topics` may also be newer than
+ * the current topics, so it gets both the original and the current ones.
  */
 export function completeSettings(
   stored: StoredSettings,
@@ -71,12 +75,12 @@ export function completeSettings(
   return { ...first, ...given, patterns: isAll(both) ? allTopics : both };
 }
 
-/** True if these patterns leave out no event. */
+/** True if these patterns include `allTopics`, and so match every event. */
 export function isAll(patterns: readonly string[] = allTopics): boolean {
   return patterns.some((pattern) => allTopics.includes(pattern));
 }
 
-/** The options alone. The sequences of the history belong to one log. */
+/** Strips the history from the options. Its sequences are valid only in one log. */
 export function withoutHistory({ first: _first, earlier: _earlier, ...settings }: StoredSettings): ConsumerSettings {
   return settings;
 }
@@ -91,7 +95,7 @@ export function hasSameOptions(known: ConsumerSettings, given: ConsumerSettings)
   return known.deadLetter === given.deadLetter && textOf(toRules(known)) === textOf(toRules(given));
 }
 
-/** How a warning names a consumer. */
+/** Returns the subject of a warning about a consumer. */
 export function consumerSubject(stream: string, consumer: string): string {
   return `consumer ${consumer} of stream ${stream}`;
 }

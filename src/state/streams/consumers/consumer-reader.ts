@@ -6,13 +6,16 @@ import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import type { EarlierTopics } from './earlier-topics.js';
 import type { TopicFilter } from '../topic-filter.js';
 
-/** Bytes that a consumer takes from the disk at once. */
+/** Maximum bytes of one read from the log. */
 const readBytes = 256 * 1024;
 
-/** Reads that open records may keep in memory. Older records get their own bytes. */
+/**
+ * Number of recent read buffers that open records may retain. Records from older reads are copied out, which frees
+ * those buffers.
+ */
 const readsKept = 8;
 
-/** Where the record of an open event lies in a batch. */
+/** The byte range in its batch of the record of an open (unfinished) event. */
 export interface OpenRecord {
   readonly sequence: number;
   readonly batch: RecordBatch;
@@ -20,7 +23,7 @@ export interface OpenRecord {
   readonly end: number;
 }
 
-/** The records from `first` to `last`, which are neighbours in one batch, without a copy. */
+/** Returns the adjacent records from `first` to `last` of one batch as a batch of their own, without copying. */
 export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, last: OpenRecord): RecordBatch {
   const next = last.sequence + 1;
   const { life, timeMs } = batch;
@@ -36,8 +39,8 @@ export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, la
 }
 
 /**
- * Offers the events of a log to a consumer, as many as it wants, and keeps the bytes of those that are not finished. Of the rest it holds a few
- * reads at most.
+ * Reads a log and offers its events to a `ConsumerMachine`, as many as the machine accepts. It retains the bytes of
+ * unfinished events, and beyond those at most a few read buffers.
  */
 export class ConsumerReader {
   /** The record of each open event, the oldest first. */
@@ -50,11 +53,14 @@ export class ConsumerReader {
   readonly #cursor = new RecordCursor();
   /** Events before this sequence are finished, except those in `#reopened`. */
   readonly #resumeAt: number;
-  /** Attempts of events that were open when the leader stopped, until they are read again. */
+  /**
+   * Attempt counts, by sequence, of events that were open when the last leader stopped. An entry is removed when its
+   * event is read again.
+   */
   readonly #reopened: Map<number, number>;
   #reader: LogReader | undefined;
   readonly #readAt: number;
-  /** Where the last reads began. */
+  /** Start sequences of the last `readsKept` reads. */
   readonly #readStarts: number[] = [];
   #batches: LogBatch[] = [];
   #batch: RecordBatch | undefined;
@@ -74,19 +80,21 @@ export class ConsumerReader {
     this.#readAt = state.open[0]?.sequence ?? state.position;
   }
 
-  /** The state with the events that were not read again yet. */
+  /** Adds the open events that have not been read again yet to the machine's state. */
   complete({ position, open }: ConsumerState): ConsumerState {
     if (this.#reopened.size === 0) return { position, open };
     const unread = Array.from(this.#reopened, ([sequence, attempt]) => ({ sequence, attempt }));
     return { position, open: [...open, ...unread] };
   }
 
-  /** Forgets open events up to a sequence that were not read again yet. */
+  /** Drops the open events before `sequence` that have not been read again yet. */
   skipTo(sequence: number): void {
     for (const one of this.#reopened.keys()) if (one < sequence) this.#reopened.delete(one);
   }
 
-  /** Offers what was read already. Returns true when more must be read. */
+  /**
+   * Offers the buffered events to the machine. Returns true if the machine needs more, so that `load` must be called.
+   */
   offer(machine: ConsumerMachine): boolean {
     while (machine.wanted > 0) {
       if (this.#batch === undefined && !this.#openBatch(machine)) return true;
@@ -102,7 +110,7 @@ export class ConsumerReader {
     return false;
   }
 
-  /** Reads more, and waits until there is more. Returns false after `close`. */
+  /** Reads the next batches, and waits for them at the end of the log. Returns false after `close`. */
   async load(): Promise<boolean> {
     this.#reader ??= this.#log.read(this.#readAt);
     if (this.#readStarts.push(this.#reader.position) > readsKept) this.#releaseRead();
@@ -115,6 +123,7 @@ export class ConsumerReader {
     this.#reader?.close();
   }
 
+  /** Copies the open records out of the oldest read buffer, so that it can be garbage collected. */
   #releaseRead(): void {
     const from = this.#readStarts.shift() ?? 0;
     for (const [sequence, record] of this.records) {

@@ -4,10 +4,16 @@ import type { ConsumerState, OpenWork } from '../machine/consumer-machine.js';
 import { TopicFilter } from '../topic-filter.js';
 import { allTopics, isAll, type StoredSettings, type TopicProgress } from './consumer-options.js';
 
-/** Beyond it, the oldest entry but one is forgotten, and its events can come again. The first one says where the consumer began. */
+/**
+ * Maximum number of progress entries. Beyond it the second oldest is dropped, and its events may be redelivered. The
+ * oldest stays because it records where the consumer started.
+ */
 const progressMax = 16;
 
-/** The list after the consumer has left these topics. An entry that says nothing more than the new one is left out. */
+/**
+ * Appends the progress on topics that the consumer is leaving. Older entries that the new one makes redundant are
+ * removed.
+ */
 export function addProgress(list: readonly TopicProgress[], added: TopicProgress): readonly TopicProgress[] {
   const kept = list.filter(
     ({ patterns, position }) => position > findFirstOpen(added) || !patterns.every((one) => covers(added, one)),
@@ -15,7 +21,7 @@ export function addProgress(list: readonly TopicProgress[], added: TopicProgress
   return [...(kept.length < progressMax ? kept : kept.toSpliced(1, 1)), added];
 }
 
-/** Every event on these patterns before the result is finished. */
+/** Returns the sequence from which to read these patterns. All matching events before it are finished. */
 export function findResumption(list: readonly TopicProgress[], patterns: readonly string[]): number {
   const findFor = (pattern: string): number =>
     Math.max(0, ...list.filter((one) => covers(one, pattern)).map(findFirstOpen));
@@ -23,8 +29,8 @@ export function findResumption(list: readonly TopicProgress[], patterns: readonl
 }
 
 /**
- * The entry that lets those of `wanted` begin at `start` that the consumer has never had; `undefined` if there are none. They begin earlier if they
- * share unfinished events with topics that it has had.
+ * Returns the progress entry that starts the new patterns of `wanted` at `start`, or `undefined` if none is new. They
+ * start earlier if they overlap former topics that have unfinished events.
  */
 export function planAddedTopics(
   known: StoredSettings,
@@ -41,7 +47,7 @@ export function planAddedTopics(
   return { patterns: added, position: Math.min(start, findResumption(list, shared)), open: [] };
 }
 
-/** Those of `wanted` that the consumer has never had. */
+/** Returns the patterns of `wanted` that the consumer has never had. */
 export function findAddedTopics(known: StoredSettings, wanted: readonly string[]): readonly string[] {
   const had = listHadTopics(known);
   return isAll(had) ? [] : wanted.filter((pattern) => !had.includes(pattern));
@@ -52,14 +58,14 @@ function listHadTopics(known: StoredSettings): readonly string[] {
   return [known.first ?? known, ...earlier, known].flatMap(({ patterns = allTopics }) => patterns);
 }
 
-/** The entry without what it says about the sequences from `end` on. */
+/** Truncates a progress entry to the sequences before `end`. */
 export function cutProgress({ position, open, ...rest }: TopicProgress, end: number): TopicProgress {
   return { ...rest, position: Math.min(position, end), open: open.filter(({ sequence }) => sequence < end) };
 }
 
-/** Says what became of an event while its consumer had other topics. */
+/** Looks up whether an event was already delivered or finished while its consumer had other topics. */
 export class EarlierTopics {
-  /** Oldest first. Some were finished later. */
+  /** The open events of all entries, oldest entry first. Some of them were finished later. */
   readonly open: readonly OpenWork[];
   readonly #entries: readonly { filter: TopicFilter; position: number; attempts: Map<number, number> }[];
 
@@ -71,7 +77,7 @@ export class EarlierTopics {
     });
   }
 
-  /** The deliveries so far, or `undefined` for a finished event. */
+  /** Returns the number of deliveries so far, or `undefined` for a finished event. */
   findAttempt(topic: string, sequence: number): number | undefined {
     let attempt: number | undefined = 0;
     for (const { filter, position, attempts } of this.#entries) {
@@ -87,7 +93,10 @@ function findFirstOpen({ position, open }: ConsumerState): number {
   return open[0]?.sequence ?? position;
 }
 
-/** It compares texts. A wrong `false` only makes the consumer read records that it then skips. */
+/**
+ * True if the entry includes the pattern. Patterns are compared as strings: a false negative only makes the consumer
+ * read records that it then skips.
+ */
 function covers({ patterns }: TopicProgress, pattern: string): boolean {
   return patterns.includes(pattern) || isAll(patterns);
 }

@@ -2,12 +2,16 @@ import type { Clock } from '../../../base/clock.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { type ConsumerSettings, hasSameOptions } from './consumer-options.js';
 
-/** Longer than members need to join again after their leader has changed, so that the order of their return changes nothing. */
+/**
+ * Time for which options stay in force without a member that agrees with them. It is longer than members need to rejoin
+ * after a leader change, so the order in which they rejoin does not matter.
+ */
 const holdMs = 5000;
 
 /**
- * Decides whose options a consumer has while versions of a program differ. It keeps its options while one member agrees with them, and for `holdMs`
- * longer. Then it takes those of the oldest member. So they change once in a deploy, and once in a rollback.
+ * Decides which options a consumer uses while its members run different versions of a program. The current options stay
+ * while any member agrees with them, and for `holdMs` longer. Then the options of the oldest member are adopted. They
+ * thus change once per deploy, and once per rollback.
  */
 export class MemberOptions {
   readonly #clock: Clock;
@@ -17,7 +21,7 @@ export class MemberOptions {
   readonly #alarm: Alarm;
   #heldUntilMs: number;
 
-  /** `adopt` is called again later if `known` has not changed by it. */
+  /** `known` returns the current options. If a call of `adopt` does not change them, it is retried after `holdMs`. */
   constructor(clock: Clock, known: () => ConsumerSettings, adopt: (given: ConsumerSettings) => void) {
     this.#clock = clock;
     this.#known = known;
@@ -26,7 +30,7 @@ export class MemberOptions {
     this.#heldUntilMs = clock.now() + holdMs;
   }
 
-  /** True if the consumer has no members, and none is likely to come back. */
+  /** True if the consumer has no members, and none is likely to rejoin. */
   get isVacant(): boolean {
     return this.#members.size === 0 && this.#clock.now() >= this.#heldUntilMs;
   }

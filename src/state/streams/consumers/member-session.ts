@@ -12,32 +12,38 @@ import { type ReadingCapacity, turnBytes } from '../reading/reading-capacity.js'
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
 
-/** Who takes the events of a session. */
+/** The receiver of a session's events: a handler or an iterator. */
 export interface SessionUser {
-  /** While it is true, events wait as bytes. The user MUST call `resume` when it has ended. */
+  /** Backpressure: while true, events stay queued undecoded. The user MUST call `resume` when it becomes false. */
   readonly isFull?: boolean;
-  /** `valueBytes` is the stored size of the value. */
+  /** Receives one event. `valueBytes` is the stored size of its value. */
   event(event: StreamEvent, attempt: number, valueBytes: number): void;
-  /** The session ended for good. */
+  /** Called when the session has ended with a final error and will not rejoin. */
   ended(error: ClusterError): void;
 }
 
-/** Deliveries that the user has not got yet, or only in part. */
+/** Deliveries that have not been passed to the user yet, or only in part. */
 interface WaitingDeliveries {
   readonly pieces: Iterator<readonly LogBatch[], undefined>;
   readonly attempts: Iterator<number, undefined>;
   readonly batches: readonly LogBatch[];
-  /** For an event that must be alone: it waits for its turn, then for the leader, and is then passed on. */
+  /**
+   * Set for an event that must run in isolation. It is `needed` until the member has its exclusive turn and the leader
+   * has stored the attempt, and then `granted`.
+   */
   turn: 'needed' | 'granted' | undefined;
 }
 
-/** Pause before a member asks for its consumer again, after the leader went away. */
+/** Delay before a member rejoins its consumer after an error, such as the loss of the leader. */
 const rejoinMs = 500;
 
-/** A node can lose sight of a stream for a moment while it moves. So a join takes `not-found` for final only after this time. */
+/**
+ * Time for which joins must keep failing with `not-found` before that is final. A stream can briefly be unknown to a
+ * node while it moves.
+ */
 const missingMs = 5000;
 
-/** Codes that another try cannot change: the stream or the consumer was removed, or the program asks for something impossible. */
+/** Error codes that a retry cannot fix: the stream or the consumer was removed, or the request is invalid. */
 const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'not-found',
   'invalid-options',
@@ -45,14 +51,21 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
-/** The longest pause between two signs of life for events that wait for a turn to end. */
+/** Maximum interval between `ackWait` renewals of events that are queued because of an exclusive turn. */
 const renewMsMax = 1000;
-/** Pause between two warnings of one member. */
+/** Minimum interval between two logged warnings of one member. */
 const warnAgainMs = 60_000;
 
 /**
- * The membership of one program in a consumer. It joins again after every error that is not final; events that were with the program are then
- * delivered again.
+ * The client side of a consumer: the membership of one program, on the node of that program. `ConsumerHandler` and the
+ * `for await` iterator each own one. It joins the consumer at the stream's leader, forwards credit, decodes deliveries,
+ * and sends settlements in batches.
+ *
+ * A session is joining (no `#port`), joined, or stopped. After any error that is not final, it drops its queued events
+ * and rejoins, and the leader redelivers all that were unsettled. Callbacks from an earlier join are ignored.
+ *
+ * Events reach the user in delivery order. They are queued while the user is full, a large record is being decoded, or
+ * `AloneTurns` holds back the node's events.
  */
 export class MemberSession implements LocalMember {
   readonly #request: ConsumerRequest;
@@ -60,21 +73,23 @@ export class MemberSession implements LocalMember {
   readonly #user: SessionUser;
   readonly #reader: EventReader;
   #port: MemberPort | undefined;
-  /** Grows with each join: what an earlier leader says is ignored. */
+  /** Generation of the current join. Callbacks of an earlier join, and so of an earlier leader, are ignored. */
   #round = 0;
+  /** Events that the program has requested and not received. They are requested again after a rejoin. */
   #credit = 0;
-  /** The credit limits them. */
+  /** Queue of deliveries for the user. The credit bounds its size. */
   #waiting: WaitingDeliveries[] = [];
-  /** A large record is being decoded, and later events wait for it. */
+  /** True while a large record is being decoded. Later events wait for it. */
   #isDecoding = false;
   #settlements: Settlement[] = [];
+  /** Promise of the next batch of settlements, shared by all that are in `#settlements`. */
   #stored: Promise<void> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
-  /** Events that the program has got in this round, less the settlements that the leader has answered. */
+  /** Events passed to the program since the last join, minus the settlements that the leader has responded to. */
   #open = 0;
   #cancelRenewal: CancelTimer | undefined;
   #isStopped = false;
-  /** Since when each join has failed with `not-found`. */
+  /** Start of the current run of joins that failed with `not-found`. */
   #missingSinceMs: number | undefined;
   #clearConcern: (() => void) | undefined;
   #warnsAtMs = 0;
@@ -100,20 +115,20 @@ export class MemberSession implements LocalMember {
     void this.#beginTurn();
   }
 
-  /** The program takes more events. */
+  /** Adds credit for `count` more events. */
   request(count: number): void {
     this.#credit += count;
     this.#port?.request(count);
   }
 
-  /** Sends a settlement with the others of this turn. Resolves when the leader has stored it. */
+  /** Sends a settlement, batched with the others of this microtask. Resolves when the leader has stored it. */
   settle(settlement: Settlement): Promise<void> {
     this.#settlements.push(settlement);
     this.#stored ??= Promise.resolve().then(() => this.#send());
     return this.#stored;
   }
 
-  /** Decodes the events that wait and passes them on, as far as the user has capacity. */
+  /** Decodes queued events and passes them to the user, as long as it has capacity. */
   resume(): void {
     const { readingCapacity, turns } = this.#parts;
     for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
@@ -127,7 +142,10 @@ export class MemberSession implements LocalMember {
     }
   }
 
-  /** See `MemberPort.leave`. */
+  /**
+   * Leaves the consumer. `isSettled` says that every event which the program has seen is settled, so the remaining
+   * deliveries do not count as attempts.
+   */
   stop(isSettled = false): void {
     this.#clearConcern?.();
     if (this.#isStopped) return;
@@ -174,7 +192,10 @@ export class MemberSession implements LocalMember {
     this.resume();
   }
 
-  /** Events that wait because of a turn must not use up their attempts by `ackWait`. */
+  /**
+   * Schedules a renewal of `ackWait` for the events that are queued because of an exclusive turn, so that they do not
+   * use up their attempts.
+   */
   #planRenewal(): void {
     const { clock } = this.#parts;
     const pauseMs = Math.min(renewMsMax, (this.#request.settings.ackWaitMs ?? Number.POSITIVE_INFINITY) / 3);
@@ -184,7 +205,7 @@ export class MemberSession implements LocalMember {
         .flatMap(({ batches }) => batches)
         .flatMap(({ first, next }) => Array.from({ length: next - first }, (_, index) => first + index))
         .map((sequence) => ({ kind: 'working', sequence }) as const);
-      // If the leader is away the events come again, whatever is said now.
+      // A failure needs no handling: if the leader is unreachable, the events are redelivered anyway.
       if (renewals.length > 0) this.#port?.settle(renewals).catch(() => undefined);
       this.resume();
     });
@@ -227,6 +248,10 @@ export class MemberSession implements LocalMember {
     }
   }
 
+  /**
+   * Leaves the leader after an error and schedules a rejoin. A final error ends the session, unless `isDoubted` says
+   * that it may be temporary.
+   */
   #lose(error: ClusterError, isDoubted = false): void {
     if (this.#isStopped) return;
     const { clock, logger } = this.#parts;
@@ -245,7 +270,7 @@ export class MemberSession implements LocalMember {
       this.#user.ended(error);
       return;
     }
-    // A leader that is away or moves is not worth a warning.
+    // An offline or moving leader is expected, and raises no warning.
     const isUsual = isTransient(error) || error.code === 'not-found' || error.code === 'stopped';
     if (!isUsual) {
       this.#report(`The program gets no events now: ${error.message}`, 'Correct the cause. The program keeps trying.');
@@ -276,7 +301,10 @@ export class MemberSession implements LocalMember {
     this.resume();
   }
 
-  /** The piece is dropped if the session ends or joins again meanwhile, because the leader then delivers it again. */
+  /**
+   * Decodes a large chunk asynchronously and passes it on. It is dropped if the session ends or rejoins meanwhile,
+   * because the leader then redelivers it.
+   */
   async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, capacity: ReadingCapacity): Promise<void> {
     const isWanted = (): boolean => this.#waiting[0] === from;
     this.#isDecoding = true;
@@ -297,7 +325,7 @@ export class MemberSession implements LocalMember {
       this.#user.event(event, attempts.next().value ?? 1, this.#reader.valueBytes);
     };
     try {
-      // The leader passes only records on that it could read, so there is no gap.
+      // The leader delivers only records that it could read, so there are no gaps.
       for (const batch of piece) this.#reader.read(batch, onEvent, () => undefined);
     } catch (error) {
       this.#lose(ClusterError.from(error, 'internal'));

@@ -15,7 +15,7 @@ import type { NodeStreamParts } from '../stream-context.js';
 import { toStartPoint } from '../reading/start-point.js';
 import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.js';
 
-/** A consumer as a program on any node uses it. */
+/** Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. */
 export class NodeConsumer implements StreamConsumer {
   readonly name: string;
   readonly #request: ConsumerRequest;
@@ -68,7 +68,10 @@ export class NodeConsumer implements StreamConsumer {
     await this.#host().removeConsumer(this.#request);
   }
 
-  /** A refused event is a failed attempt, as in `handle`: a newer version of the program may accept it. */
+  /**
+   * Returns the next event that the schema accepts. A rejected event counts as a failed attempt, as in `handle`,
+   * because a newer version of the program may accept it.
+   */
   async #nextValid(all: DeliveryIterator, convert: EventConversion): Promise<IteratorResult<Delivery, undefined>> {
     const { logger } = this.#parts;
     for (;;) {
@@ -96,10 +99,13 @@ export class NodeConsumer implements StreamConsumer {
   }
 }
 
-/** A loop may leave events unsettled for ever. A stop does not wait for those that lie further back. */
+/**
+ * Maximum number of unsettled events that an iterator tracks, because a loop may never settle its events. A stop does
+ * not wait for older ones.
+ */
 const unsettledMax = 100_000;
 
-/** Asks for the next event when the program does. */
+/** The iterator behind `for await` on a consumer. It requests one event from the leader for each call of `next`. */
 class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningConsumer {
   readonly #request: ConsumerRequest;
   readonly #logger: NodeStreamParts['logger'];
@@ -116,12 +122,18 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   #error: ClusterError | undefined;
   #isClosed = false;
   #isDraining = false;
-  /** The sequences that the program has got and not settled, with the start of their `ackWait`. RxJS asks for the next event at once, so there may be many. */
+  /**
+   * Sequences that the program has received and not settled, with the start time of their `ackWait`. There may be many,
+   * because RxJS requests the next event immediately.
+   */
   readonly #unsettled = new BoundedMap<number, number>(unsettledMax);
   #lastGiven: number | undefined;
-  /** Settlements that the leader has not answered. */
+  /** Number of settlements that the leader has not responded to yet. */
   #settling = 0;
-  /** The leader may still hold an event that the program has seen, so that attempt must count. */
+  /**
+   * True if the program has seen an event that may still be unsettled at the leader. That attempt must count when the
+   * session stops.
+   */
   #hasAbandoned = false;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts) {
@@ -136,7 +148,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
       event: (event, attempt) => this.#add(new ConsumedEvent(event, attempt, settler)),
       ended: (error) => {
         this.#error = error;
-        // A loop that throws does not call `return`, so nothing else would end the warning.
+        // A loop does not call `return` when `next` rejects, so nothing else would clear the warning.
         this.#session.stop();
         running?.all.delete(this);
         this.#waiting?.reject(error);
@@ -149,10 +161,11 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     return this.#settling + this.#unsettled.size;
   }
 
-  /** The loop gets no further event, and can still settle those that it has. */
+  /** Yields no further events. The loop can still settle those that it has. */
   drain(): void {
     this.#isDraining = true;
-    // The leader has taken back what a loop skipped long ago. The event in the body of the loop counts however long it takes.
+    // Do not wait for events whose `ackWait` has expired: the leader has taken them back. The exception is the event
+    // that the loop body is processing, however long it takes.
     const oldestMs = this.#clock.now() - toRules(this.#request.settings).ackWaitMs;
     const inHand = this.#waiting === undefined ? this.#lastGiven : undefined;
     for (const [sequence, sinceMs] of this.#unsettled) {
@@ -181,7 +194,8 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   }
 
   return(): Promise<IteratorResult<Delivery, undefined>> {
-    // A loop that breaks off gives its events up. RxJS also calls this after the end, while its operators still work.
+    // A loop that exits early abandons its events. RxJS also calls this after completion, while its operators are still
+    // working.
     if (!this.#isClosed && this.#unsettled.size > 0) {
       this.#unsettled.clear();
       this.#hasAbandoned = true;
@@ -226,7 +240,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     if (waiting !== undefined) waiting.resolve(this.#give(event));
     else if (!this.#isClosed) this.#events.push(event);
     else {
-      // It was asked for before the stop. Another member takes it.
+      // The event was requested before the stop. Hand it back for another member.
       const { sequence } = event;
       this.#settle({ kind: 'later', sequence, delayMs: 0, isStopping: true }).catch((error: unknown) =>
         this.#logger.info('events were not acknowledged and come again', { sequence, error }),

@@ -1,25 +1,31 @@
-/** A program's handler of a consumer, or its loop, as a stopping node sees it. */
+/** A program's consumer handler or `for await` loop, which a stopping node drains and waits for. */
 export interface RunningConsumer {
-  /** Events that the program has got, and whose settlement is not stored. */
+  /** Number of events that the program has received and whose settlement is not stored yet. */
   readonly openCount: number;
-  /** Takes no new events. */
+  /** Stops taking new events. */
   drain(): void;
-  /** Gets the names of the async functions that await the stop of the node. A handler among them cannot end before it, and no longer counts as open. */
+  /**
+   * Receives the names of the async functions that await the stop of the node. A handler among them cannot finish
+   * before the stop, so it no longer counts as open.
+   */
   awaitedBy?(names: readonly string[]): void;
-  /** The program has settled all events of a consumer up to a sequence. */
+  /** Reports that the program has acknowledged all events of a consumer up to and including `upTo`. */
   acknowledged?(stream: string, consumer: string, upTo: number): void;
 }
 
 /** The consumers of the program on one node. */
 export class RunningConsumers {
   readonly all: Set<RunningConsumer> = new Set();
-  /** A stopping node sets it. Consumers call it when their `openCount` has fallen. */
+  /** Set by a stopping node. Consumers call it when their `openCount` has decreased. */
   onProgress: (() => void) | undefined;
 }
 
 const consumersByBus = new WeakMap<object, RunningConsumers>();
 
-/** The consumers of the node whose features have this bus. The node reads them without loading the code of streams. */
+/**
+ * Returns the consumers of the node that owns this bus. The node can thus read them without loading the streams
+ * feature.
+ */
 export function consumersOf(bus: object): RunningConsumers {
   const consumers = consumersByBus.get(bus) ?? new RunningConsumers();
   consumersByBus.set(bus, consumers);

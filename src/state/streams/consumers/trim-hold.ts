@@ -3,13 +3,21 @@ import type { Logger } from '../../../base/logger.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 
-/** The row is there while the hold lasts, so that the next start of the leader deletes nothing either. No consumer has this name. */
+/**
+ * Key of the row that exists while the hold lasts, so that a restarted leader does not trim either. No consumer can
+ * have this name.
+ */
 export const trimHoldKey = '$hold';
 
-/** A waiting program asks twice a second. This is long enough for its restart. */
+/**
+ * Duration of a hold. A waiting program renews it twice a second, and this is long enough for the program to restart.
+ */
 const holdMs = 60_000;
 
-/** Keeps acknowledged records while a program waits for a consumer with other topics, because that consumer passes events which the program wants. */
+/**
+ * Prevents the trimming of acknowledged records while a program waits to join a consumer that still has other topics.
+ * That consumer skips events which the program needs.
+ */
 export class TrimHold {
   readonly #table: StateTable;
   readonly #clock: Clock;
@@ -31,7 +39,7 @@ export class TrimHold {
     });
   }
 
-  /** Begins or lengthens the hold. Throws if the disk refuses. */
+  /** Starts or extends the hold. Throws if the write fails. */
   renew(): void {
     if (!this.#table.has(trimHoldKey)) this.#table.put(trimHoldKey, Uint8Array.of(1));
     this.#untilMs = this.#clock.now() + holdMs;

@@ -1,17 +1,24 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import { Pending } from '../../../base/pending.js';
 
-/** Half a beat. So one of two nodes waits for the other, whatever their clocks say. */
+/**
+ * Longest wait for the batches of other nodes. It is half a beat, so one of two nodes waits for the other, whatever the
+ * phase of their clocks.
+ */
 export const joinMs = 10;
-/** A node that has sent no batch for this time is not expected. */
+/** A batch is expected only from nodes that have sent one within this time. */
 const expectedMs = 50;
-/** A batch of this size is worth a sync of its own. */
+/** A batch with this many records does not wait, because it is worth a sync of its own. */
 const recordsMax = 128;
 
-/** Lets the batches that several nodes send on one beat share one write and one sync on each replica. They would arrive in different turns. */
+/**
+ * Group commit on the leader of a stream. Nodes send their batches of reports once per beat (20 ms). This class briefly
+ * delays a batch until those of the other nodes have arrived, so that they share one write and one sync on each
+ * replica. They would otherwise arrive in different turns of the event loop.
+ */
 export class BeatJoin {
   readonly #clock: Clock;
-  /** When the last batch of each node came. */
+  /** Arrival time of the last batch from each node. */
   readonly #lastMs = new Map<string, number>();
   #waiting: { readonly sinceMs: number; readonly all: Pending; readonly cancel: CancelTimer } | undefined;
 
@@ -19,7 +26,10 @@ export class BeatJoin {
     this.#clock = clock;
   }
 
-  /** A batch has come. Returns what it waits for, unless it is the last one of its beat. */
+  /**
+   * Registers a batch from `node`. Returns a promise to await before appending, or `undefined` if the batch is large or
+   * no other one is expected.
+   */
   join(node: string, recordCount: number): Promise<void> | undefined {
     const nowMs = this.#clock.now();
     this.#lastMs.set(node, nowMs);

@@ -3,19 +3,21 @@ import { within } from '../../../base/time/waiting.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow } from './held-stream.js';
 
-/** Who can tell the leader of a strict stream that it has no successor. */
+/** The two sources that can confirm to the leader of a strict stream that it has no successor. */
 export interface Witnesses {
-  /** The followers that the registry lists. Empty while the leader does not know them for sure. */
+  /** The followers that the registry lists. Empty while the leader is not sure which those are. */
   readonly copies: readonly string[];
-  /** Asks the registry. */
+  /** Queries the registry for a successor. */
   readonly isReplaced: () => Promise<boolean>;
 }
 
 const answerMs = 5000;
 
 /**
- * Rejects with `unavailable` if another node may have given a receipt. A leader that was paused or partitioned does not notice its successor, and
- * would take its own end for that of the stream. A successor is a listed follower and is entered in the registry, so either of them is proof enough.
+ * Rejects with `unavailable` if another node may have issued a receipt. A leader that was paused or partitioned does
+ * not notice its successor, and would mistake the end of its own log for the end of the stream. A successor must be a
+ * listed follower and must be recorded in the registry, so a confirmation from either all followers or the registry is
+ * enough.
  */
 export async function checkLeader(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
   const { stream, id } = row;

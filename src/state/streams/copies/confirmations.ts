@@ -2,7 +2,10 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { Listeners } from '../../../base/listeners.js';
 
-/** How long a record waits for its follower. It is less than the deadline of a call, so that other nodes get the reason too. */
+/**
+ * Timeout for the confirmation of a record. It is shorter than the deadline of a call, so that remote writers get this
+ * error too.
+ */
 const confirmMs = 9000;
 
 interface Waiter {
@@ -13,13 +16,13 @@ interface Waiter {
   readonly reject: (error: ClusterError) => void;
 }
 
-/** Knows how much of a stream is confirmed, and who waits for more. */
+/** Tracks how much of a stream is confirmed (stored on all in-sync replicas), and the writers that wait for more. */
 export class Confirmations {
   /** Records before this sequence are confirmed; 0 before the first confirmation. */
   next = 0;
-  /** Nodes that have what was confirmed last. */
+  /** Number of nodes that have the last confirmed record. */
   copies = 1;
-  /** When somebody last began to wait. */
+  /** Time at which the last wait began. */
   awaitedAtMs: number = Number.NEGATIVE_INFINITY;
   readonly changes: Listeners<undefined> = new Listeners();
   readonly #stream: string;
@@ -59,7 +62,7 @@ export class Confirmations {
     this.changes.tell(undefined);
   }
 
-  /** Fails what has waited too long. */
+  /** Rejects the waits that have timed out. */
   expire(): void {
     const nowMs = this.#clock.now();
     for (const { reject } of this.#take(({ untilMs }) => untilMs <= nowMs)) {
@@ -68,7 +71,7 @@ export class Confirmations {
     }
   }
 
-  /** This node is not the leader any more. */
+  /** Rejects all waits, because this node is no longer the leader. */
   end(): void {
     this.#isEnded = true;
     for (const { reject } of this.#take(() => true)) reject(this.#endError());

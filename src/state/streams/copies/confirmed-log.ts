@@ -7,9 +7,12 @@ import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import type { Repairs } from './repairs.js';
 
-/** The log of a leader with a follower. A record counts as stored, and readers see it, only when it is confirmed: a failover may take any other one back. */
+/**
+ * The log of a replicated stream on its leader. A record counts as stored, and is visible to readers, only when it is
+ * confirmed, because a failover may roll back any other record.
+ */
 export class ConfirmedLog extends OwnLog {
-  /** The disk has refused a write with an error, so a follower should take over. */
+  /** True once a write has failed with `disk-failed`. A follower should then take over. */
   hasFailed = false;
   readonly #trouble: DiskTrouble;
   readonly #confirmations: Confirmations;
@@ -37,7 +40,10 @@ export class ConfirmedLog extends OwnLog {
     return new ConfirmedReader(super.read(from), this.#confirmations);
   }
 
-  /** See `Repairs.readPatiently`. Its wait is no sign of a hanging disk. */
+  /**
+   * Reads with `Repairs.readPatiently`. That may wait for an offline replica, so its delay does not count as a hanging
+   * disk.
+   */
   readPatiently(from: number): LogReader {
     return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);
   }
@@ -56,7 +62,7 @@ export class ConfirmedLog extends OwnLog {
   }
 }
 
-/** Holds back what it has read until that is confirmed. */
+/** Withholds the batches that it has read until they are confirmed. */
 class ConfirmedReader implements LogReader {
   readonly #reader: LogReader;
   readonly #confirmations: Confirmations;
