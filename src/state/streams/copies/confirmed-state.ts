@@ -3,14 +3,17 @@ import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 
-/** The consumers and positions of a leader with followers. It collects their changes for each follower. */
+/**
+ * The state tables (consumers and positions) of a replicated stream on its leader. Changes are collected for each
+ * follower, and `stored` waits until they are confirmed.
+ */
 export class ConfirmedState implements StreamState {
-  /** Grows with each change. */
+  /** Incremented by each change. */
   revision = 0;
   readonly #store: StateStore;
   readonly #confirmations: Confirmations;
   readonly #trouble: DiskTrouble;
-  /** Each gets the newest change of each key. Its owner takes the changes out. */
+  /** One map per follower, with the latest change of each key. The follower's `CopySender` drains it. */
   readonly collectors: Set<Map<string, StateChange>> = new Set();
 
   constructor(store: StateStore, confirmations: Confirmations, trouble: DiskTrouble) {
@@ -40,7 +43,7 @@ export class ConfirmedState implements StreamState {
 
   #write(change: StateChange): void {
     this.revision += 1;
-    // The tables belong to the next leader now. `stored` rejects.
+    // The tables now belong to the next leader, so drop the write. `stored` will reject.
     if (this.#confirmations.isEnded) return;
     try {
       this.#store.write([change]);

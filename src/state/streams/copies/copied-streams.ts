@@ -35,18 +35,38 @@ import { RemovedStreams } from './removed-streams.js';
 import { StreamReplica } from './stream-replica.js';
 import { StrictEntry } from './strict-entry.js';
 
-/** How often failed steps are retried. One timer serves all streams, and runs only while there are any. */
+/**
+ * Interval at which each replica checks its role and retries failed steps. One timer serves all streams, and runs only
+ * while there are any.
+ */
 const lookMs = 250;
-/** How long `create` waits for the leader of a stream that exists already. */
+/** How long `create` waits for the leader of a stream that already exists. */
 const leaderWaitMs = 9000;
-/** How long a node that stops stays a replica while its successors are filled. */
+/** How long a stopping node stays a replica while its replacements catch up. */
 const leaveMs = 10_000;
-/** How long it then waits for the events that the members of its consumers have. No member gets a new event meanwhile, so this is short. */
+/**
+ * How long a stopping node waits for consumer members to settle their events. It is short, because no new events are
+ * delivered meanwhile.
+ */
 const settleMsMax = 3000;
-/** The request of a new leader may be faster than its claim. */
+/**
+ * How long `open` waits for the directory to name the caller as the leader. The request of a new leader can overtake
+ * its claim.
+ */
 const claimWaitMs = 500;
 
-/** The replicated streams of which this node has records. */
+/**
+ * All replicated streams of which this node has records, with one `StreamReplica` for each. `LocalStreams` calls it to
+ * create, redefine and remove streams, and other nodes call it as their `CopyPeer`. It routes each call to the right
+ * replica, which makes the decisions.
+ *
+ * `start` loads the replicas from the state store, and deletes those of removed streams. From then on, one timer lets
+ * each replica check its role, rebalances partitions and scans for corruption. Changes in the directory trigger the
+ * role check too.
+ *
+ * `stop` first announces that the node is leaving, and waits for other nodes to replace it. No new replica is accepted
+ * from then on. There is at most one replica per stream name.
+ */
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   readonly #parts: CopyParts;
   readonly #replicas = new Map<string, StreamReplica>();
@@ -56,6 +76,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   #unlisten: readonly Unlisten[] = [];
   #inherited: InheritedCopies | undefined;
   #isStopping = false;
+  /** True while a step of the background check for corruption runs. */
   #isChecking = false;
 
   constructor(parts: CopyParts) {
@@ -68,7 +89,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { store, directory, ownCopies } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
     const removed = [...this.#replicas.values()].filter(({ row }) => this.#removed.has(row.id));
-    // A deletion that fails is reported and retried.
+    // A failed deletion is reported and retried by `ClosedStreams`.
     await Promise.allSettled(removed.map((replica) => replica.discard()));
     this.#unlisten = [
       directory.listen((stream) => void this.#replicas.get(stream)?.look()),
@@ -76,16 +97,19 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     ];
     directory.offerData({ copies: ownCopies, isLeaving: false });
     if (ownCopies !== undefined) this.#inherited = new InheritedCopies(this.#parts);
-    // A strict stream needs the registry, whose majority may be waiting for this node to start.
+    // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
     const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
     await Promise.all(replicas.map((replica) => replica.look()));
   }
 
-  /** `drainMs` is the whole `drain`: consumers got events until now, however much of it the handlers of this node have used. */
+  /**
+   * Hands over and closes all replicas. `drainMs` is the whole `drain` option, not what the handlers of this node have
+   * left of it, because consumers have been delivering events until now.
+   */
   async stop(drainMs = 0): Promise<void> {
     this.#isStopping = true;
     this.#inherited?.stop();
-    // Both waits share one limit, so that the handover keeps its part of the time for a stop.
+    // Both waits share one deadline, so that enough of the shutdown time remains for the handover.
     const untilMs = this.#parts.clock.now() + leaveMs;
     await this.#waitForSuccessors();
     const waitMs = Math.min(settleMsMax, drainMs, untilMs - this.#parts.clock.now());
@@ -123,23 +147,24 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       if (isEnteredByOther(error) && (await this.#waitForLeader(stream))) return;
       throw error;
     }
-    // The stream exists even if its follower does not come in time. The log and `info` say so.
+    // The stream exists even if no follower catches up in time. The log and `info` report that.
     if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 
   async adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
     const { self, newId } = this.#parts;
-    // Its records so far form the first term.
+    // The existing records form the first term.
     const terms = [{ id: newId(), number: 0, first: 1, home: self }];
     const row: HeldRow = { format: 2, ...facts, holder: newId(), terms, isGrowing: true };
-    // First, so that a registry that does not answer leaves the stream as it is.
+    // Write to the registry first, so that the stream stays unchanged if the registry is unreachable.
     if (facts.definition.strict === true) await new StrictEntry(facts.stream, this.#parts).listAlone(row);
     if (this.#isStopping || this.#replicas.has(facts.stream)) throw this.#busyError(facts.stream);
     await this.#add(row).adopt(async (held) => {
       try {
         await held.save({}, await release());
       } catch (error) {
-        // The new row is in memory, so the replica must stay. Its takeover writes the row again, and reports a disk that still fails.
+        // If the new row is already in memory, the replica must stay. Its takeover writes the row again, and reports
+        // the error if the disk still fails.
         if (this.#parts.store.table(heldTable).has(facts.stream)) return;
         this.#replicas.delete(facts.stream);
         throw error;
@@ -151,7 +176,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream).redefine(definition);
   }
 
-  /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its leader. */
+  /**
+   * Removes a stream on all nodes. A node that does not respond learns of the removal when it next queries the others
+   * for a leader.
+   */
   async remove(stream: string): Promise<void> {
     const replica = this.#find(stream);
     if (replica.leader === undefined && !(await replica.isOrphan())) {
@@ -249,7 +277,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a replica of stream ${stream} now`);
   }
 
-  /** Stays a replica until the streams can go on without this node, so that no receipt waits for a new follower. */
+  /**
+   * Announces that this node is leaving, and waits until no stream needs it, so that no receipt has to wait for a new
+   * follower.
+   */
   async #waitForSuccessors(): Promise<void> {
     const { clock, directory, ownCopies } = this.#parts;
     directory.offerData({ copies: ownCopies, isLeaving: true });
@@ -287,7 +318,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     });
   }
 
-  /** One part of one stream at a time, so that the load does not grow with their number. */
+  /** Checks one part of one stream at a time, so that the load does not grow with the number of streams. */
   async #checkForDamage(): Promise<void> {
     if (this.#isChecking || this.#isStopping) return;
     this.#isChecking = true;
@@ -296,7 +327,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 }
 
-/** True if another node has entered the same strict stream in the registry first. */
+/** True if another node has registered the same strict stream in the registry first. */
 function isEnteredByOther(error: unknown): boolean {
   return readField(error, 'code') === 'conflict' || readField(readField(error, 'details'), 'home') !== undefined;
 }

@@ -8,14 +8,20 @@ import type { HeldStream } from './held-stream.js';
 
 type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
-/** The replicas of this many terms are tried first, because they may still have most records. Set in 5d8024e71, which cites no measurement. */
+/** Number of recent terms whose replicas are tried first, because they may still have most records. */
 const recentTerms = 3;
 
-/** Chooses the nodes for the followers of a stream. Each replica gets a zone and a host of its own if there are that many. */
+/**
+ * Chooses the nodes for the followers of a stream. Each replica gets its own zone and host, if there are enough of
+ * them.
+ */
 export class CopyChoice {
   readonly #held: Pick<HeldStream, 'row'>;
   readonly #parts: ChoiceParts;
-  /** Why nodes could not keep a replica, the oldest failure first. They are asked again after all others. */
+  /**
+   * Nodes that failed as followers, with the error code, oldest failure first. They are retried only after all other
+   * nodes.
+   */
   readonly #failed = new Map<string, ErrorCode>();
 
   constructor(held: Pick<HeldStream, 'row'>, parts: ChoiceParts) {
@@ -23,14 +29,14 @@ export class CopyChoice {
     this.#parts = parts;
   }
 
-  /** True if there is no candidate, or if all have failed and one of them because of its disk. */
+  /** True if there is no candidate, or if all candidates have failed, at least one of them with a disk error. */
   get isHopeless(): boolean {
     const names = this.candidates().map(({ name }) => name);
     if (!names.every((name) => this.#failed.has(name))) return false;
     return names.length === 0 || names.some((name) => this.#failed.get(name)?.startsWith('disk-') === true);
   }
 
-  /** The nodes that stay, and that can read the stream. */
+  /** The nodes that are not leaving, and whose release supports the format of the stream. */
   candidates(): readonly DataNode[] {
     const isForAll = this.#held.row.format === 1;
     return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isForAll));
@@ -45,7 +51,10 @@ export class CopyChoice {
     this.#failed.delete(node);
   }
 
-  /** The same followers, with those first that share their zone, or at least their host, with no replica before them. */
+  /**
+   * Reorders followers by preference. Those that share no zone with a preceding replica come first, then those that at
+   * least share no host.
+   */
   spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
     const { self, hostOf, zoneOf } = this.#parts;
     const hosts = [self, ...copies.map(({ name }) => name)].map(hostOf);
@@ -56,7 +65,10 @@ export class CopyChoice {
     ];
   }
 
-  /** The node for one more follower, or for one that replaces a follower on a shared host or in a shared zone. */
+  /**
+   * Returns the node for an additional follower, or for one that replaces a follower on a shared host or in a shared
+   * zone.
+   */
   findNext(active: readonly string[], wanted: number): DataNode | undefined {
     const { self, hostOf, zoneOf } = this.#parts;
     const all = this.candidates();
@@ -72,7 +84,7 @@ export class CopyChoice {
     return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
   }
 
-  /** One of these nodes, unless one of them is active already. */
+  /** Returns a candidate among `names`, unless one of `names` is already active. */
   findAmong(names: readonly string[], active: readonly string[]): DataNode | undefined {
     if (names.length === 0 || names.some((name) => active.includes(name))) return undefined;
     return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
@@ -87,7 +99,7 @@ export class CopyChoice {
     return this.#findBest(nodes.filter(({ name }) => !this.#failed.has(name)));
   }
 
-  /** One of the last partners, which need the fewest records; else the first by rendezvous order. */
+  /** Prefers a replica of a recent term, which needs the fewest records. Otherwise chooses by rendezvous hashing. */
   #findBest(nodes: readonly DataNode[]): DataNode | undefined {
     const { stream, terms } = this.#held.row;
     const names = nodes.map(({ name }) => name);

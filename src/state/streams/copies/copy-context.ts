@@ -10,7 +10,7 @@ import type { LocalStreamsParts } from '../stream-context.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyPeer } from './copy-peer.js';
 
-/** What replicated streams are built on. */
+/** The dependencies that all classes of stream replication share. */
 export interface CopyParts extends Pick<
   LocalStreamsParts,
   'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
@@ -20,34 +20,36 @@ export interface CopyParts extends Pick<
   readonly degraded: DegradedNodes;
   /** When the streams of this node started, by `clock.now()`. */
   readonly startedAtMs: number;
-  /** The other members with a data folder, suspect ones included. */
+  /** The other members with a data directory, including suspect ones. */
   readonly dataNodes: () => readonly DataNode[];
-  /** The living members that may have a data folder. Those that are starting are not among `dataNodes` yet. */
+  /**
+   * The live members that may have a data directory. Unlike `dataNodes`, this includes members that are still starting.
+   */
   readonly storingMembers: () => readonly string[];
-  /** How many nodes the options of this node name, itself included. Seeds may be only a part of the cluster. */
+  /** Number of nodes that this node's options name, including itself. The seeds may be only a part of the cluster. */
   readonly namedNodeCount: () => number;
   /** The host in the address of a member. */
   readonly hostOf: (node: string) => string | undefined;
   readonly zoneOf: ZoneOf;
-  /** The option `copies` of this node. */
+  /** The `copies` option of this node. */
   readonly ownCopies: CopiesOption | undefined;
-  /** Looks at the disk of this node. Only a data folder has it. */
+  /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string, timeoutMs?: number) => CopyPeer;
-  /** Lets each member publish an event on this topic. Resolves with their names. */
+  /** Makes each member publish an event on this topic. Resolves with the names of the members. */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
-  /** Only strict streams use it. */
+  /** The registry, which only strict streams use. */
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;
-  /** Each file is a stream, so one warning stands for all files. */
+  /** Rate limit for warnings about files. Each file is a stream, so one warning covers all of them. */
   readonly fileWarnings: KeyLimit;
-  /** The bytes that new replicas of files are writing now. The free space of the disk may not show them yet. */
+  /** Bytes that new replicas of files are currently writing. The free space of the disk may not reflect them yet. */
   readonly arrivingFiles: { bytes: number };
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
 }
 
-/** A replica that is silent for this time is asked once more, and then replaced. */
+/** Timeout of a call to a replica. A replica that exceeds it is retried once, and then replaced. */
 export const answerMs = 3000;
 
-/** Bytes of records in one message to another node. */
+/** Maximum bytes of records in one message to another node. */
 export const updateBytes: number = 1024 * 1024;

@@ -5,75 +5,81 @@ import type { StreamDefinition } from '../api.js';
 import type { CopyNames } from '../stream-directory.js';
 import type { SequenceRange } from './damage.js';
 
-/** What a node has stored of a removal. A full disk may refuse both. */
+/** The response to `drop`: what the node has stored of the removal. On a full disk both fields may be false. */
 export interface DropAnswer {
-  /** Its disk has the id of the removed stream, so it tells replicas that come later. */
+  /** The node has stored a tombstone with the id of the stream, so it can inform replicas that return later. */
   readonly isNoted: boolean;
-  /** It has neither files nor rows of the stream. */
+  /** The node has neither files nor rows of the stream. */
   readonly isDeleted: boolean;
 }
 
-/** Names a replicated stream. If it is removed and defined again, it has another id. */
+/** Identifies a replicated stream. A stream that is removed and defined again has another id. */
 export interface StreamIdentity {
   readonly stream: string;
   readonly id: string;
 }
 
-/** What a node knows of the removal of a stream. */
+/** The tombstone of a removed stream. */
 export interface RemovalNote {
-  /** A node that has been no replica since, if possible the one that removed it. Earlier releases name none. */
+  /**
+   * A node that has not been a replica since the removal, preferably the one that removed the stream. Earlier releases
+   * omit it.
+   */
   readonly by?: string | undefined;
-  /** What the node that removed it knew of its terms; see `termsToHistory`. Earlier releases leave it out. */
+  /** The terms that the removing node knew, encoded by `termsToHistory`. Earlier releases omit it. */
   readonly history?: string | undefined;
 }
 
-/** Says that a stream was removed. */
+/** Notification that a stream was removed. */
 export interface Removal extends StreamIdentity, RemovalNote {}
 
-/** Asks a node what it has of a stream. */
+/** Queries a node's `ReplicaStatus` for a stream. */
 export interface StatusRequest extends StreamIdentity {
-  /** The node that asks, if it has lost files. A leader then stops to count it as a follower. Earlier releases ignore this. */
+  /**
+   * The name of the calling node, if it has lost files. A leader then drops it as a follower. Earlier releases ignore
+   * this.
+   */
   readonly resigning?: string | undefined;
 }
 
-/** Asks a node whether its disk could serve a stream. */
+/** Queries whether a node's disk could serve a stream. */
 export interface DiskRequest extends StreamIdentity {
-  /** The disk must not be nearly full either. */
+  /** If set, a nearly full disk fails the check too. */
   readonly needsRoom?: true;
 }
 
-/** What all nodes that hold a stream know of it. */
+/** The metadata that all replicas of a stream share. */
 export interface StreamFacts extends StreamIdentity {
   readonly definition: StreamDefinition;
   readonly createdMs: number;
 }
 
-/** The answer of a leader. */
+/** The status of the leader (`home`). */
 export interface LeaderStatus extends TermHistory, CopyNames {
   readonly kind: 'home';
-  /** Nodes of earlier releases leave it out. */
+  /** Earlier releases omit this field. */
   readonly isStrict?: boolean;
-  /** The id of the stream. Nodes of earlier releases leave it out. */
+  /** The id of the stream. Earlier releases omit it. */
   readonly id?: string;
 }
 
-/** The answer of a node that has records and is not the leader. Nodes of earlier releases send only the history. */
+/** The status of a replica that is not the leader. Earlier releases send only the history. */
 export interface WaitingStatus extends TermHistory {
   readonly kind: 'holder';
   readonly id?: string;
-  /** See `HeldRow.holder`. */
+  /** The id of the replica; see `HeldRow.holder`. */
   readonly holder?: string;
-  /** See `Candidate.isDamaged`. */
+  /** True if the replica's consumers and positions may be incomplete because of corruption. */
   readonly isDamaged?: boolean;
-  /** See `Succession.isProven`. */
+  /** True if the replica has had every confirmed record at some time since its start; see `Succession.isProven`. */
   readonly isProven?: boolean;
-  /** See `Candidate.successor`. */
+  /** The node to which this former leader has just handed the stream over. */
   readonly successor?: string | undefined;
 }
 
 /**
- * What a node has of a stream. With `isFailing`, it has records but cannot be the leader, and `lastTerm` is the number of its newest term.
- * With `isStopping`, the reason is not its disk.
+ * A node's role in a stream. `none` with `isFailing` means that the node has records but cannot be the leader, and
+ * `lastTerm` is then the number of its newest term. The cause is its disk, unless `isStopping` is set.
  */
 export type ReplicaStatus =
   | LeaderStatus
@@ -86,107 +92,122 @@ export type ReplicaStatus =
       readonly lastTerm?: number | undefined;
     };
 
-/** Names some records of a stream. */
+/** Identifies a range of records of a stream. */
 export interface RangeRequest extends StreamIdentity, SequenceRange {}
 
-/** The first batches of a range, with the history that says which records they are. */
+/** The first batches of a range, with the term history that identifies their records. */
 export interface HeldRecords {
   readonly history: TermHistory;
   readonly batches: readonly LogBatch[];
 }
 
-/** A node can read its records before `next`, except for the damaged ones. */
+/** The result of `check`: the node can read its records before `next`, except for the corrupt ranges (`damaged`). */
 export interface CheckedRange {
   readonly next: number;
   readonly damaged: readonly SequenceRange[];
 }
 
-/** A leader asks a node to keep a replica. */
+/** A leader's request that a node become its follower. */
 export interface CopyRequest extends StreamFacts {
-  /** The leader. */
+  /** The name of the leader. */
   readonly home: string;
-  /** See `HeldRow.format`. */
+  /** The storage format of the stream, omitted if it is 1; see `HeldRow.format`. */
   readonly format?: 2;
-  /** Random. Updates of earlier sessions are refused. */
+  /** Random id of the new session. The follower rejects updates of earlier sessions. */
   readonly session: string;
 }
 
-/** Where the follower goes on. */
+/** The response to `open`. `next` is the first sequence that the follower needs. */
 export interface CopyStart {
   readonly next: number;
-  /** See `HeldRow.holder`. */
+  /** The id of the replica; see `HeldRow.holder`. */
   readonly holder: string;
-  /** See `HeldStream.run`. Earlier releases leave it out. */
+  /** The id of the replica's current run; see `HeldStream.run`. Earlier releases omit it. */
   readonly run?: string;
-  /** The follower's disk is low, so it would delete hidden records at once. Earlier releases leave it out, and never send such records. */
+  /**
+   * The follower's disk is low, so it would delete hidden records immediately. Earlier releases omit this, and never
+   * send such records.
+   */
   readonly skipsHidden?: true;
 }
 
-/** What is new at the leader. */
+/** The leader's changes since the previous update of a session. */
 export interface CopyUpdate {
   readonly stream: string;
   readonly session: string;
   /** The oldest record that the leader shows to readers. During a grace period, `batches` may have older ones. */
   readonly first: number;
-  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the leader delete more, or if records are hidden. Earlier releases leave it out. */
+  /**
+   * Records before this sequence are no longer needed. It is below `first` if limits or a full disk made the leader
+   * delete more, or if records are hidden. Earlier releases omit it.
+   */
   readonly released?: number;
-  /** The grace period of the leader's log. The follower's copy of the resources may not have it yet. Earlier releases leave it out, and ignore it. */
+  /**
+   * The grace period of the leader's log, which the follower's view of the resources may not show yet. Earlier releases
+   * omit and ignore it.
+   */
   readonly grace?: LogGrace | undefined;
   readonly batches: readonly LogBatch[];
-  /** Consumers and positions. The first update of a session has all of them. */
+  /** Changes of consumers and positions. The first update of a session has the whole state. */
   readonly changes: readonly StateChange[];
-  /** Set in the first update, and when a term has begun. */
+  /** All terms. Set in the first update, and when a new term has begun. */
   readonly terms: readonly Term[] | undefined;
-  /** See `HeldRow.confirmed`. Set when it is new. Earlier releases leave it out. */
+  /** The leader's `HeldRow.confirmed`, set when it has changed. Earlier releases omit it. */
   readonly confirmed?: ConfirmedMark | undefined;
 }
 
-/** Records that the other half of a partition has written. */
+/**
+ * Records after the fork that a returning replica submits to the leader, such as those from the other side of a
+ * partition.
+ */
 export interface MergeOffer {
   readonly stream: string;
   /** The newest term of the leader when `fork` was computed. */
   readonly term: string;
   readonly fork: number;
-  /** Consumers of the sender, with their stored options. The leader makes those that it lacks. */
+  /** The sender's consumers, with their stored options. The leader creates the missing ones. */
   readonly consumers: readonly (readonly [name: string, settings: Uint8Array])[];
   /** The history of the sender. */
   readonly terms: readonly Term[];
   readonly batches: readonly LogBatch[];
 }
 
-/** A leader that stops asks its follower to record the topics of the stream. */
+/** The request of a stopping leader that its follower subscribe to the topics of the stream. */
 export interface StandbyRequest {
   readonly stream: string;
   /** The topic of the markers. Each handover has its own. */
   readonly marker: string;
 }
 
-/** The members whose markers the leader has seen. */
+/** Ends the handover of a recording. `members` are those whose markers the leader has received. */
 export interface RecordingEnd extends StandbyRequest {
   readonly members: readonly string[];
 }
 
-/** What nodes with a data folder ask of each other for replicated streams. */
+/** The calls between nodes with a data directory that replicate streams; see docs/internals/replication.md. */
 export interface CopyPeer {
   status(request: StatusRequest): Promise<ReplicaStatus>;
-  /** The node first hands in what only it has. */
+  /** Begins a session with a follower. The follower first aligns its log, and submits the records that only it has. */
   open(request: CopyRequest): Promise<CopyStart>;
-  /** Resolves when the update is stored. */
+  /** Sends changes to a follower. Resolves when they are stored. */
   update(update: CopyUpdate): Promise<void>;
-  /** Resolves when the sender may delete the records. */
+  /** Submits records to the leader. Resolves when the sender may delete them. */
   merge(offer: MergeOffer): Promise<void>;
-  /** Resolves when all members know the subscription of the follower. */
+  /** Makes a follower subscribe to the topics of the stream. Resolves when all members know the subscription. */
   standBy(request: StandbyRequest): Promise<void>;
-  /** The follower has all events before the markers as records. */
+  /** Notifies the follower that all events before the markers are stored as records. */
   endRecording(end: RecordingEnd): Promise<void>;
-  /** Gives records to a replica whose own are damaged. Nodes of earlier releases reject this and `check`. */
+  /** Fetches records for a replica whose own are corrupt. Earlier releases reject this call and `check`. */
   read(request: RangeRequest): Promise<HeldRecords>;
-  /** The node reads the beginning of a range, and repairs what it can. */
+  /** Makes the node read the beginning of a range, and repair what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;
-  /** Resolves if the follower can store a change now. Nodes of earlier releases reject it. */
+  /** Resolves if the follower can store a change now. Earlier releases reject this call. */
   tryDisk(request: DiskRequest): Promise<void>;
-  /** The stream was removed. Earlier releases answer nothing. */
+  /** Notifies a node that the stream was removed. Earlier releases respond with `undefined`. */
   drop(removal: Removal): Promise<DropAnswer | undefined>;
-  /** Tells a leader that it has missed a removal. It keeps a stream that is in use, with a new id. Earlier releases reject it. */
+  /**
+   * Notifies a leader of a removal that it missed. If the stream is in use, it continues with a new id. Earlier
+   * releases reject this call.
+   */
   dropLate(removal: Removal): Promise<void>;
 }

@@ -8,45 +8,58 @@ import { isDiskError } from './disk-trouble.js';
 import type { Follower, InSyncList, Leadership } from './in-sync-list.js';
 import { PreferredLeaders } from './preferred-leaders.js';
 
-/** The part of this stream in rebalancing partitions: the node `to` becomes its leader, or replaces its follower `from`. */
+/**
+ * The move that rebalancing of partitions plans for this stream: the node `to` becomes its leader, or replaces its
+ * follower `from`.
+ */
 type Rebalance =
   | { readonly kind: 'none' }
   | { readonly kind: 'leader'; readonly to: string }
   | { readonly kind: 'follower'; readonly to: string; readonly from: string };
 
 /**
- * A stream for which no writer has waited in this time keeps its degraded replicas. Each file is a stream, and each change costs a write to the registry.
- * The time is that of decision 122.
+ * A stream is idle if no writer has waited for it within this time (decision 122). An idle stream keeps its degraded
+ * replicas, because each file is a stream, and each change costs a write to the registry.
  */
 export const idleMs = 600_000;
-/** For this time after its answer, the registry counts as working. It spans two checks of a degraded leader. Set in abb965704, which cites no measurement. */
+/**
+ * The registry counts as available for this time after its last response. The time spans two checks of a degraded
+ * leader.
+ */
 const registryFreshMs = 1000;
-/** The pause after a failed move. A disk that the move has filled needs a person. Set in 425b1f5ec, which cites no measurement. */
+/**
+ * Delay before a failed move is retried. It is long after a disk error, because a disk that the move has filled needs
+ * an operator.
+ */
 const moveRetryMs = { disk: 600_000, other: 10_000 };
 /** If too many followers are complete, those with the lowest rank stay. Only the order of the numbers matters. */
 const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
 
 /**
- * Decides which nodes should follow a stream, and to which of them the leader should hand over. A wrong choice costs time, but breaks no invariant of
- * `InSyncList`. Normally `CopyChoice` spreads `copies - 1` followers over zones and hosts. Four situations change that:
+ * Decides which nodes should follow a stream, and to which of them the leader should hand over. A wrong choice costs
+ * time, but breaks no invariant of `InSyncList`. Normally `CopyChoice` spreads `copies - 1` followers over zones and
+ * hosts. Four situations change that:
  *
- * - A node is *degraded*: its disk is slow, or it was just partitioned. It would delay every receipt, so a strict stream that is being written *avoids*
- *   it. An avoided leader hands over. An avoided follower leaves the list as soon as the stream can do without it. If no node can replace it, it returns
- *   as a *learner*: it gets the records, but no receipt waits for it.
- * - Another node is a *preferred leader*: it has work that only the leader can do, such as sending the queue of a bridge, and this node has none. It
- *   becomes a follower, and then the leader.
- * - Partitions are *rebalanced*. A follower moves by filling the new one before the old one goes, and the leader moves by a handover.
- * - This node is *leaving*. A stream with one follower gets a second one, so that the next leader has a follower from its start.
+ * - A node is *degraded*: its disk is slow, or it was just partitioned. It would delay every receipt, so a strict
+ *   stream that is being written *avoids* it. An avoided leader hands over. An avoided follower leaves the in-sync list
+ *   as soon as the stream can do without it. If no node can replace it, it returns as a *learner*: it gets the records,
+ *   but no receipt waits for it.
+ * - Another node is a *preferred leader*: it has work that only the leader can do, such as sending the queue of a
+ *   bridge, and this node has none. It becomes a follower, and then the leader.
+ * - Partitions are *rebalanced*. A new follower catches up before the old one is removed, and the leader moves by a
+ *   handover.
+ * - This node is *leaving*. A stream with one follower gets a second one, so that the next leader has a follower from
+ *   its start.
  */
 export class CopyPolicy {
   readonly #leader: Leadership;
   readonly #followers: ReadonlyMap<string, Follower>;
   readonly #inSync: InSyncList;
   readonly #parts: CopyParts;
-  /** Sees no avoided node. */
+  /** Chooses among the nodes that are not avoided. */
   readonly #choice: CopyChoice;
   readonly #preferred: PreferredLeaders;
-  /** This node may be one of them. */
+  /** The degraded nodes that the stream avoids. This node may be one of them. */
   #avoided: readonly string[] = [];
   #rebalance: Rebalance = { kind: 'none' };
   #moveRetryAtMs = Number.NEGATIVE_INFINITY;
@@ -68,16 +81,16 @@ export class CopyPolicy {
     return this.#isLeaving && count === 1 ? 2 : count;
   }
 
-  /** True in none of the four situations. */
+  /** True if no node is avoided or preferred as the leader, no move is planned, and this node is not leaving. */
   get isSteady(): boolean {
     if (this.#avoided.length > 0 || this.#preferred.isPending) return false;
     return this.#rebalance.kind === 'none' && !this.#isLeaving;
   }
 
-  /** True if receipts may be given without a follower. */
+  /** True if receipts may be issued without a follower. */
   get allowsAlone(): boolean {
     if (this.#leader.strict !== undefined) return false;
-    // A stream that is getting its first follower has had one disk until now.
+    // A stream that is getting its first follower has relied on one disk until now, so it loses nothing.
     return this.#leader.held.row.isGrowing === true || this.wantedCount === 0 || this.#choice.isHopeless;
   }
 
@@ -97,7 +110,7 @@ export class CopyPolicy {
     const planned = this.#rebalance.kind === 'leader' ? this.#rebalance.to : undefined;
     if (!this.isLeaderAvoided && planned === undefined) return undefined;
     const { state, names, registrySeenAtMs } = this.#inSync;
-    // A leader can go on without the registry, but the next one could not begin.
+    // A leader can continue without the registry, but its successor could not take over.
     if (state !== 'stored' || clock.now() - registrySeenAtMs > registryFreshMs) return undefined;
     const { stream } = this.#leader.held.row;
     // If this node has work that only the leader can do, the target must be able to continue it.
@@ -114,7 +127,7 @@ export class CopyPolicy {
     return names.length > 0 && count < Math.min(this.wantedCount, staying.length);
   }
 
-  /** The degraded nodes that matter to this stream now. */
+  /** Returns the degraded nodes that this stream should avoid. Empty unless the stream is strict and in use. */
   findDegraded(): readonly string[] {
     const { self, clock, degraded, dataNodes } = this.#parts;
     const { strict, confirmations } = this.#leader;
@@ -131,7 +144,10 @@ export class CopyPolicy {
     this.#avoided = degraded.filter((name) => !this.#preferred.nodes.includes(name));
   }
 
-  /** Begins or ends a move of this partition. `PartitionSpread` repeats the call for as long as it wants the move. Never rejects. */
+  /**
+   * Begins or ends a move of this partition. `PartitionSpread` repeats the call for as long as the move is needed.
+   * Never rejects.
+   */
   async rebalance(move: PartitionMove | undefined): Promise<void> {
     const { clock, peer, logger } = this.#parts;
     const { stream, id } = this.#leader.held.row;
@@ -162,7 +178,10 @@ export class CopyPolicy {
     this.#choice.noteSuccess(name);
   }
 
-  /** The node is tried again only after all others, unless it was complete and so lacks little, or the leader's own disk is at fault. */
+  /**
+   * Records a failed session. The node is retried only after all others, unless it was complete and so is nearly up to
+   * date, or the leader's own disk caused the failure.
+   */
   noteFailure({ name, stage }: Follower, error: ClusterError): void {
     const isOwnDisk = isDiskError(error) && error.node === undefined;
     if (stage !== 'complete' && !isOwnDisk) this.#choice.noteFailure(name, error.code);
@@ -171,20 +190,24 @@ export class CopyPolicy {
     this.#moveRetryAtMs = this.#parts.clock.now() + moveRetryMs[isDiskError(error) ? 'disk' : 'other'];
   }
 
-  /** Calls `add` for each node that should begin to follow. `add` MUST enter it among the followers at once, because the next choice depends on it. */
+  /**
+   * Calls `add` for each node that should become a follower. `add` MUST insert it into the followers synchronously,
+   * because the next choice depends on it.
+   */
   chooseNew(add: (node: DataNode) => void): void {
     for (;;) {
       const node = this.#choice.findNext([...this.#followers.keys()], this.wantedCount);
       if (node === undefined) break;
       add(node);
     }
-    // After the ordinary followers, so that a target that cannot keep a replica holds back no other node.
+    // Choose the target after the ordinary followers, so that a target that cannot store a replica blocks no other
+    // node.
     const { nodes } = this.#preferred;
     const targets = nodes.length > 0 || this.#rebalance.kind === 'none' ? nodes : [this.#rebalance.to];
     const target = this.wantedCount > 0 ? this.#choice.findAmong(targets, [...this.#followers.keys()]) : undefined;
     if (target !== undefined) add(target);
     if (this.#avoided.length === 0 || this.chooseInSync().length >= this.wantedCount) return;
-    // A degraded node is better than none, and it can step in at once if it has followed.
+    // A degraded follower is better than none, and as a learner it can step in immediately.
     for (const node of this.#parts.dataNodes()) {
       if (this.#isAvoided(node.name) && !this.#followers.has(node.name)) add(node);
     }
@@ -198,8 +221,9 @@ export class CopyPolicy {
   }
 
   /**
-   * True if the follower is avoided, and the stream can do without it: it has enough healthy followers, or at least one while there are too few healthy
-   * nodes for all. So five nodes keep three replicas, and still survive two failures.
+   * True if the follower is avoided and the stream can do without it. That needs enough healthy followers, or at least
+   * one if there are too few healthy nodes for all. A cluster of five thus keeps three replicas, and still survives two
+   * failures.
    */
   shouldBeLearner(follower: Follower): boolean {
     if (!this.#isAvoided(follower.name)) return false;
@@ -207,7 +231,10 @@ export class CopyPolicy {
     return healthy >= this.wantedCount || (healthy > 0 && this.#choice.candidates().length < this.wantedCount);
   }
 
-  /** True if dropping this follower would bring no receipt sooner: the stream needs one, no other is ready, and no node is left to try. */
+  /**
+   * True if dropping this follower would not speed up any receipt: the stream is strict, no other follower is ready,
+   * and no node is left to try.
+   */
   isIrreplaceable(follower: Follower): boolean {
     if (this.#leader.strict === undefined) return false;
     for (const other of this.#followers.values()) {
@@ -216,7 +243,7 @@ export class CopyPolicy {
     return this.#parts.dataNodes().length <= this.wantedCount;
   }
 
-  /** True if its node has failed or restarted, or is leaving before it has caught up. */
+  /** True if the follower's node has failed or restarted, or is leaving before it has caught up. */
   isGone(follower: Follower): boolean {
     const node = this.#findNode(follower);
     return node === undefined || (node.isLeaving && follower.stage !== 'complete');

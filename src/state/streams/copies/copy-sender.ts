@@ -11,18 +11,24 @@ import { answerMs, type CopyParts, updateBytes } from './copy-context.js';
 import type { CopyPeer, CopyStart } from './copy-peer.js';
 import type { HeldStream } from './held-stream.js';
 
-/** The timeout for a follower that no other node can replace. A new session needs more round trips and syncs than the call that it would give up. */
+/**
+ * Timeout for a follower that no other node can replace. A new session would need more round trips and syncs than the
+ * slow call that it replaces.
+ */
 const patientMs = 15_000;
 
-/** How far a follower can be. A full disk may delete a file before its sync has ended, and the follower then skips to `first`. */
+/**
+ * The highest `next` that a follower can have. This is `first` if a full disk has deleted a file before its sync ended,
+ * because the follower then skips to `first`.
+ */
 export function sendableEnd({ first, end }: Log): number {
   return Math.max(first, end);
 }
 
-/** One session in which a leader sends its stream to another node. After an error it is not used again. */
+/** One session in which a leader sends its stream to a follower. It is not reused after an error. */
 export class CopySender {
   readonly node: NodeId;
-  /** The node has stored the records before `next`, and the state up to `revision`. */
+  /** The follower has stored the records before `next`, and the state up to `revision`. */
   next = 0;
   revision = -1;
   readonly #held: HeldStream;
@@ -31,13 +37,17 @@ export class CopySender {
   readonly #session: string;
   readonly #changes = new Map<string, StateChange>();
   #reader: LogReader | undefined;
+  /**
+   * The terms that the follower has stored; `undefined` before the first update. `#confirmed`, `#first` and `#hasGrace`
+   * likewise hold what the last update sent.
+   */
   #terms: readonly Term[] | undefined;
   #confirmed: ConfirmedMark | undefined;
   #first = 0;
   #hasGrace = false;
-  /** See `CopyStart.skipsHidden`. */
+  /** True if the follower's disk is low, so hidden records are not sent. */
   #skipsHidden = false;
-  /** Set during a call with the long timeout. */
+  /** Start time of the call in flight, if it has the long timeout. */
   #patientSinceMs: number | undefined;
 
   constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: CopyParts) {
@@ -56,12 +66,12 @@ export class CopySender {
     return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
   }
 
-  /** True if the call in flight would have failed with the usual timeout. */
+  /** True if the call in flight has exceeded the default timeout. */
   get isOverdue(): boolean {
     return this.#patientSinceMs !== undefined && this.#parts.clock.now() - this.#patientSinceMs >= answerMs;
   }
 
-  /** True if the node has these terms, and all records before the last of them. */
+  /** True if the follower has these terms, and all records before the last of them. */
   hasReached(terms: readonly Term[]): boolean {
     return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
   }
@@ -71,7 +81,7 @@ export class CopySender {
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
     const start = await this.#beginCall(isPatient).open(format === 1 ? request : { ...request, format });
     this.#patientSinceMs = undefined;
-    // It would count for the receipts of records that it has never got.
+    // Such a follower would count towards the receipts of records that it never received.
     if (start.next > sendableEnd(this.#held.log)) {
       throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
     }
@@ -80,14 +90,15 @@ export class CopySender {
     return start;
   }
 
-  /** Sends one update. What comes meanwhile goes together in the next one. */
+  /** Sends one update. Changes that arrive meanwhile are batched into the next one. */
   async send(isPatient: boolean): Promise<void> {
     const { log } = this.#held;
-    // `end` covers only stored records. So a follower that has more proves that the disk of this leader has lost some.
+    // Send only stored records (`end`). A follower that has more than the leader then proves that the leader's disk has
+    // lost some.
     const batches = this.next < log.end ? await (this.#reader ??= this.#openReader()).next(updateBytes) : [];
     const next = batches.at(-1)?.next ?? this.next;
     invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
-    // A term that only a follower has would give two identities to the same records.
+    // Wait until the terms are stored. A term that only a follower has would give the same records two identities.
     for (let stored = this.#terms; stored !== this.#held.row.terms;) {
       stored = this.#held.row.terms;
       await this.#parts.store.stored();
@@ -101,7 +112,7 @@ export class CopySender {
       stream,
       session: this.#session,
       first,
-      // A follower would delete released records, although the leader only hides them.
+      // Exclude hidden records. A follower would delete them as released, although the leader still has them.
       released: Math.min(this.#held.released, keptFromOf(log)),
       grace,
       batches,
@@ -123,7 +134,10 @@ export class CopySender {
     this.#reader?.close();
   }
 
-  /** A log has no holes, so a follower that gets a gap in place of hidden records must delete all its older ones. */
+  /**
+   * Includes hidden records unless the follower refuses them. A log has no holes, so a gap in their place makes the
+   * follower delete all its older records.
+   */
   #openReader(): LogReader {
     const { repairs } = this.#held;
     return this.#skipsHidden ? repairs.read(this.next) : repairs.readKept(this.next);

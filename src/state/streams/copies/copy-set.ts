@@ -1,25 +1,29 @@
 /**
- * The leader's side of replicating one stream. The leader syncs each batch and then sends it to its followers. A record is *confirmed*, and its writer
- * gets a *receipt*, when all in-sync followers have stored it. No majority decides, so one silent follower stops all receipts. The leader therefore
- * takes it off the list of in-sync followers, goes on with the rest, and fills another node in the background.
+ * The leader's side of replicating one stream. The leader syncs each batch and then sends it to its followers. A record
+ * is *confirmed*, and its writer gets a *receipt*, when all in-sync followers have stored it. No majority decides, so
+ * one unresponsive follower blocks all receipts. The leader therefore removes it from the list of in-sync followers,
+ * continues with the rest, and lets another node catch up in the background.
  *
- * The list is stored in a *term*: a stretch of the log with one leader and the same followers. A *strict* stream also keeps the list in the registry,
- * which lets only a listed node take over, and it gives no receipt without a follower. Any other stream goes on alone while it gets its first follower,
- * if there is no candidate, or if all have failed and one because of its disk. Its logs are merged after a partition.
- * In stored and wire names, `home` is the leader and `copy` a follower.
+ * The list is stored in a *term*: a stretch of the log with one leader and the same followers. A *strict* stream also
+ * stores the list in the registry, which lets only a listed node take over, and it issues no receipt without a
+ * follower. Any other stream continues alone while it gets its first follower, if there is no candidate, or if all have
+ * failed and one because of its disk. Its logs are merged after a partition. In stored and wire names, `home` is the
+ * leader and `copy` a follower.
  *
- * `CopyPolicy` says which followers the stream should have. `InSyncList` stores the list and confirms records, and has the invariants. `CopySet` runs a
- * session with each follower, and changes the list until it matches the policy. `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
+ * `CopyPolicy` decides which followers the stream should have. `InSyncList` stores the list, confirms records, and has
+ * the invariants. `CopySet` runs a session with each follower, and changes the list until it matches the policy.
+ * `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
  *
  * A follower goes through three stages, and never back:
  *
- * - `filling`: it catches up, and receipts do not wait for it. A degraded node that the stream can do without stays here, as a *learner*. A complete
- *   follower becomes one only in a new session.
- * - `joining`: it gets the last part, and receipts wait for it. Otherwise a busy stream would always have confirmed more than it has.
+ * - `filling`: it catches up, and receipts do not wait for it. A degraded node that the stream can do without stays
+ *   here, as a *learner*. A complete follower becomes one only in a new session.
+ * - `joining`: it gets the last part, and receipts wait for it. Otherwise it would never catch up with a busy stream.
  * - `complete`: it has every confirmed record, and receipts still wait for it. Only now may it be listed.
  *
- * A session ends in one of two ways. A *surplus* follower is removed after a list without it is stored, so receipts go on meanwhile. A *lost* one is
- * removed at once, and if it was complete, receipts stop until a new list is stored. If the node is chosen again, a new session begins with `filling`.
+ * A session ends in one of two ways. A *surplus* follower is removed after a list without it is stored, so receipts
+ * continue meanwhile. A *lost* one is removed immediately, and if it was complete, receipts stop until a new list is
+ * stored. If the node is chosen again, a new session begins with `filling`.
  */
 import { isFileStream } from '../../../cluster/access/system-names.js';
 import { invariant } from '../../../base/assert.js';
@@ -34,18 +38,21 @@ import { isDiskError } from './disk-trouble.js';
 import { type Follower, InSyncList, type Leadership } from './in-sync-list.js';
 
 /**
- * A node refuses a new stream until it has heard of its leader, so even a healthy start can lose a follower. One that was not complete has this time to
- * succeed without a warning. Set in 200a60a95, which cites no measurement.
+ * Delay of the warning about a lost follower that was not complete yet. A node refuses a new stream until it has
+ * learned of its leader, so even a healthy start can lose a follower.
  */
 const warningDelayMs = 10_000;
 /**
- * A steady stream notices within this time what its directory does not announce, such as zones that begin to count. Reconciling in every tick would be
- * the largest periodic work of an idle node (59d3fad13).
+ * Reconcile interval of a steady stream. It catches changes that the directory does not announce, such as zones that
+ * begin to count. Reconciling in every tick would be the largest periodic work of an idle node.
  */
 const reconcileMs = 5000;
-/** A follower joins when it lags by no more than this, so that writers wait for one small update. Set in 5d8024e71, which cites no measurement. */
+/** A follower joins when it lags by no more than this, so that writers wait for only one small update. */
 const joinLagBytes = updateBytes / 4;
-/** Under load a follower may get no closer unless the writers wait. It then joins from this lag. Set in 0c2eab807, which cites no measurement. */
+/**
+ * A follower whose lag has stopped shrinking joins if it lags by no more than this. Under load it may get no closer
+ * unless the writers wait.
+ */
 const stalledJoinLagBytes = 4 * updateBytes;
 
 /** The followers of a stream, for as long as this node leads it. */
@@ -56,15 +63,25 @@ export class CopySet {
   readonly #parts: CopyParts;
   /** The open sessions by node. `inSync` and `policy` read this map. */
   readonly #followers = new Map<string, Follower>();
-  /** The list has one write at a time. A failed one is retried in the next tick, because a retry at once could spin. */
+  /**
+   * State of the write of the in-sync list, of which only one runs at a time. A failed write is retried in the next
+   * tick, because an immediate retry could spin.
+   */
   #listWrite: 'idle' | 'running' | 'failed' = 'idle';
-  /** For the same reason, no session is opened between a failed one and the next tick. */
+  /**
+   * True from a failed session until the next tick. No session is opened meanwhile, because an immediate retry could
+   * spin.
+   */
   #isAddingPaused = false;
+  /** The directory's `nodesRevision` at the last reconciliation in `tick`. */
   #nodesRevision = 0;
   #reconcileAtMs = Number.NEGATIVE_INFINITY;
-  /** The last follower that was lost. A delayed warning is dropped if that one catches up, or the stream is fully replicated, in time. */
+  /**
+   * The delayed warning about the last lost follower. It is dropped if that follower catches up in time, or the stream
+   * is fully replicated again.
+   */
   #pendingWarning: { readonly copy: string; readonly error: ClusterError; readonly atMs: number } | undefined;
-  /** One warning is enough until the stream is fully replicated again. */
+  /** True after a warning. Further ones are suppressed until the stream is fully replicated again. */
   #hasWarned = false;
 
   constructor(leader: Leadership, parts: CopyParts) {
@@ -74,7 +91,7 @@ export class CopySet {
     this.policy = new CopyPolicy(leader, this.#followers, this.inSync, parts);
   }
 
-  /** True if the stream has all its followers in sync, and no other node is on its way to become one. */
+  /** True if the stream has all its followers in sync, and no session with any other node is open. */
   get isFullyReplicated(): boolean {
     if (this.policy.wantedCount === 0) return this.inSync.state === 'alone';
     const { length } = this.inSync.names;
@@ -98,7 +115,7 @@ export class CopySet {
     this.wake();
   }
 
-  /** Sends what is new. A leader that is alone confirms it at once. */
+  /** Sends new records and state to the followers. A leader that is alone confirms them immediately. */
   wake(): void {
     if (!this.inSync.isLeading) return;
     this.inSync.confirmAlone();
@@ -107,24 +124,27 @@ export class CopySet {
     }
   }
 
-  /** This node will stop. The follower that takes over then needs a follower itself. */
+  /** Prepares for the shutdown of this node. The follower that takes over will need a follower itself. */
   prepareToLeave(): void {
     this.policy.noteLeaving();
     this.tick();
   }
 
-  /** A follower reports that it has lost files. Without new records, the leader would not notice that. */
+  /** Drops a follower that reports lost files. Without new records, the leader would not notice the loss itself. */
   dropDamaged(name: string): void {
     const follower = this.#followers.get(name);
     if (follower?.stage !== 'complete') return;
     void this.#onFailure(follower, new ClusterError('damaged', `node ${name} has lost files of the stream`));
   }
 
-  /** A returning replica has handed in records that only it had, and the leader has appended them. Resolves when they are safe. */
+  /**
+   * Called after the leader has appended records that only a returning replica had. Resolves when that replica may
+   * delete them.
+   */
   async confirmMerged(): Promise<void> {
     const hasComplete = [...this.#followers.values()].some(({ stage }) => stage === 'complete');
-    // The sender may be the only node that can keep a replica, so a leader without one cannot wait for it. A term without a follower says that no
-    // other node may take these records for unconfirmed.
+    // Without a complete follower, do not wait for one: the sender may be the only candidate. A term without followers
+    // keeps other nodes from treating these records as unconfirmed.
     if (hasComplete) await this.#leader.confirmations.wait(this.#leader.held.log.end, 0);
     else await this.inSync.beginTerm([]);
   }
@@ -135,18 +155,22 @@ export class CopySet {
 
   // Making the list match the policy
 
-  /** True if the stream has its followers, and nothing is under way or waits for a time. */
+  /** True if the stream has all its followers, and no change, retry or warning is pending. */
   get #isSteady(): boolean {
     if (!this.isFullyReplicated || this.inSync.state === 'changing' || !this.policy.isSteady) return false;
     for (const { sender } of this.#followers.values()) if (sender.isOverdue) return false;
     return !this.#isAddingPaused && this.#listWrite !== 'failed' && this.#pendingWarning === undefined;
   }
 
+  /** True if receipts wait for a follower, because one is `joining` or `complete`. */
   get #awaitsFollower(): boolean {
     return [...this.#followers.values()].some(({ stage }) => stage !== 'filling');
   }
 
-  /** Takes the next step. It runs again whenever a follower is complete or fails, and after each write of the list. */
+  /**
+   * Takes the next step towards the policy. Runs again whenever a follower completes or fails, and after each write of
+   * the list.
+   */
   #reconcile(): void {
     const { inSync, policy } = this;
     if (!inSync.isLeading) return;
@@ -231,7 +255,8 @@ export class CopySet {
     const { name, sender } = follower;
     const { log } = held;
     const endBefore = log.end;
-    // The term says that this node has every confirmed record, but it has lost some. Later records need a term that does not name it.
+    // The current term says that this follower has every confirmed record, but it has lost some. Later records need a
+    // term that does not name it.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(name)) {
       await this.inSync.beginTerm(this.policy.chooseInSync());
     }
@@ -247,7 +272,7 @@ export class CopySet {
     if (confirmations.next > 0 || sender.next < endBefore) await this.#sendUpTo(follower, log.end);
     follower.stage = 'complete';
     this.policy.noteComplete(follower);
-    // In a rolling restart, the next node may go before the stream is fully replicated.
+    // Cancel the warning now. In a rolling restart, the next node may stop before the stream is fully replicated.
     if (this.#pendingWarning?.copy === name) this.#pendingWarning = undefined;
     this.#reconcile();
   }
@@ -266,7 +291,7 @@ export class CopySet {
 
   // Ending a session
 
-  /** Finds the followers that are lost although no call has failed. */
+  /** Drops the followers that are lost although no call has failed. */
   #checkFollowers(): void {
     for (const follower of this.#followers.values()) {
       if (!this.policy.isGone(follower)) continue;
@@ -288,7 +313,8 @@ export class CopySet {
     this.#isAddingPaused = true;
     this.#removeLost(follower, error);
     this.#reconcile();
-    // The follower may know a newer leader. This node must find out, because nobody takes over while it claims the stream, not even that leader after a restart.
+    // The follower may know a newer leader, so check the registry. While this node claims the stream, nobody takes
+    // over, not even that leader after a restart.
     if (error.code === 'conflict') await this.inSync.checkRegistry();
   }
 
@@ -300,7 +326,8 @@ export class CopySet {
     this.#warnIfDue();
     follower.sender.close();
     this.#followers.delete(follower.name);
-    // Any complete follower may be listed, if only by a write whose answer was lost. A joining one is not, and may have held receipts back.
+    // Any complete follower may be listed, if only by a write whose response was lost. A joining one is never listed,
+    // and may have delayed receipts.
     if (follower.stage === 'complete') this.inSync.becomeStale();
     this.inSync.confirmReplicated();
   }

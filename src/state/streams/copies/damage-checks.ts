@@ -3,19 +3,19 @@ import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldStream } from './held-stream.js';
 
-/** A node that has just started has more urgent work for its disk. */
+/** Delay before the first check. A node that has just started has more urgent work for its disk. */
 const firstCheckMs = 60_000;
-/** The pause between two checks of a whole stream. */
+/** Interval between two checks of a whole stream. */
 const restMs = 6 * 3_600_000;
-/** With one step at each look, a node reads at most 1 MiB in a second. */
+/** Bytes checked per step. A node runs one step every 250 ms, so it reads at most 1 MiB per second. */
 const stepBytes = 256 * 1024;
 
-/** Reads a stream slowly, so that damage is repaired while another replica still has the records. */
+/** Scrubs a stream: reads it slowly, so that corruption is repaired while another replica still has the records. */
 export class BackgroundCheck {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   #dueMs: number;
-  /** What is left of the running check. */
+  /** The range that the running check has not read yet. */
   #left: SequenceRange | undefined;
   #hasFoundDamage = false;
 
@@ -40,7 +40,7 @@ export class BackgroundCheck {
       this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
       if (this.#left !== undefined) return;
       await repairs.trim();
-      // A replica that was away may be back soon.
+      // Check again soon if corruption remains, because an offline replica may return.
       this.#dueMs = clock.now() + (this.#hasFoundDamage ? 10 * firstCheckMs : restMs);
       this.#hasFoundDamage = false;
     } catch (error) {
@@ -50,14 +50,17 @@ export class BackgroundCheck {
   }
 }
 
-/** Finds out whether the present replicas of a stream can read every record that an old replica has. They fetch what they cannot read. */
+/**
+ * Verifies, before an old replica deletes its files, that the current replicas can read every record that it has. The
+ * check makes them fetch what they cannot read.
+ */
 export class SuccessorCheck {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   #term: string | undefined;
-  /** For each replica, the sequence before which it has everything. */
+  /** For each replica, the sequence before which it is known to have every record. */
   readonly #checked = new Map<string, number>();
-  /** What the log last said about a replica of an earlier release. */
+  /** The last message logged about a replica of an earlier release, so that it is not repeated. */
   #told: string | undefined;
 
   constructor(held: HeldStream, parts: CopyParts) {
@@ -65,7 +68,7 @@ export class SuccessorCheck {
     this.#parts = parts;
   }
 
-  /** Checks the next part at the replicas of a term. Resolves with true when they have everything. */
+  /** Checks the next part on each replica of a term. Resolves with true when all of them have every record. */
   async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
     if (term !== this.#term) this.#checked.clear();
     this.#term = term;
@@ -89,7 +92,10 @@ export class SuccessorCheck {
     return next >= log.end;
   }
 
-  /** An earlier release cannot check its records, so the files stay. That harms only a node that must begin its replica again. */
+  /**
+   * Logs that a replica of an earlier release cannot check its records, so the files here stay. That is a problem only
+   * if this node has lost files and must rebuild its replica.
+   */
   #tellOfEarlier(replica: string): void {
     const { lacksFiles, row } = this.#held;
     const text = lacksFiles

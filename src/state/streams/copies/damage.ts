@@ -4,18 +4,21 @@ import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../..
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
 import { recordHeadBytes, RecordWriter } from '../../../io/storage/machine/record-writer.js';
 
-/** Sequences in a row. `next` is the one after the last. */
+/** A half-open range of sequences: `next` is the one after the last. */
 export interface SequenceRange {
   readonly first: number;
   readonly next: number;
 }
 
-/** Says that these records are damaged. */
+/** Creates the gap that marks these records as corrupt. */
 export function damageAt({ first, next }: SequenceRange): GapBatch {
   return { kind: 'gap', first, next, reason: 'damaged' };
 }
 
-/** A batch that keeps the sequences of records which the leader has lost. It begins with a record without a head. */
+/**
+ * Creates a batch that occupies the sequences of records which the leader has lost. It begins with a record without a
+ * head.
+ */
 export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
   const writer = new RecordWriter();
   writer.add({ topic: '', value: emptyBytes }, 0);
@@ -23,7 +26,10 @@ export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
   return writer.take();
 }
 
-/** True for a gap of damage and for a placeholder. `isCleaned` says that the stream removes single records, which looks like the rest of a placeholder. */
+/**
+ * True for a gap of corrupt records and for a placeholder. Set `isCleaned` if the stream removes single records,
+ * because a batch of those resembles the remainder of a placeholder.
+ */
 export function isDamage(batch: LogBatch, isCleaned: boolean): boolean {
   if (batch.kind === 'gap') return batch.reason === 'damaged';
   if (batch.body.length > 2 * recordHeadBytes || batch.origin !== undefined) return false;
@@ -32,7 +38,7 @@ export function isDamage(batch: LogBatch, isCleaned: boolean): boolean {
   return cursor.move() ? cursor.valueEnd === recordHeadBytes : !isCleaned;
 }
 
-/** The part of the batches that lies before a sequence. */
+/** Returns the part of the batches that lies before `limit`. */
 export function batchesBefore(batches: readonly LogBatch[], limit: number): readonly LogBatch[] {
   return batches
     .filter(({ first }) => first < limit)
@@ -58,10 +64,13 @@ export function leadingRecords(batches: readonly LogBatch[]): readonly RecordBat
   return records;
 }
 
-/** Resolves with batches that begin where the damage begins and end within it; with none if the log was closed. */
+/**
+ * Finds replacements for a corrupt range. Resolves with batches that begin at its start and end within it, or with none
+ * if the log was closed.
+ */
 export type Mend = (damage: SequenceRange) => Promise<readonly LogBatch[]>;
 
-/** Reads a log, and gives what `mend` finds in place of its damage. */
+/** Reads a log, and replaces its corrupt ranges with the batches that `mend` finds. */
 export class MendingReader implements LogReader {
   readonly #reader: LogReader;
   readonly #isCleaned: boolean;

@@ -2,13 +2,13 @@ import type { Clock } from '../../../base/clock.js';
 import { readField } from '../../../base/errors.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 
-/** A disk that has not answered after this time counts as hanging. */
+/** A disk operation that takes this long counts as hanging. */
 const hangMs = 6000;
 
-/** Notices when the disk of a leader is full or hangs. */
+/** Detects that the disk of a leader is full or hanging. */
 export class DiskTrouble {
   readonly #clock: Clock;
-  /** When each running wait for the disk began, the oldest first. */
+  /** Start times of the disk operations in progress, oldest first. */
   readonly #waits = new Set<{ readonly sinceMs: number }>();
   #wasFull = false;
 
@@ -30,12 +30,12 @@ export class DiskTrouble {
     this.#wasFull = false;
   }
 
-  /** Takes note of an error of a write. */
+  /** Records the error of a write. */
   note(error: unknown): void {
     this.#wasFull ||= readField(error, 'code') === 'disk-full';
   }
 
-  /** Settles like the work of the disk that it is given. */
+  /** Awaits a disk operation, and tracks its duration and its error. */
   async watch<T>(work: Promise<T>): Promise<T> {
     const wait = { sinceMs: this.#clock.now() };
     this.#waits.add(wait);

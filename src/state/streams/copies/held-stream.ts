@@ -24,25 +24,34 @@ import { keepFileReserve } from './keep-file-reserve.js';
 import { createPlaceholder, type SequenceRange } from './damage.js';
 import { type Repair, Repairs } from './repairs.js';
 
-/** So much free space is enough for a stream of any size. */
+/** Free space that is enough to lead a stream of any size again, after records were dropped for a full disk. */
 const regainedBytes = 0x4000_0000;
 
-/** What a node stores about a replicated stream. */
+/** The row that a node stores for each replicated stream. */
 export interface HeldRow extends StreamFacts {
-  /** 2 once the stream is kept in a way that earlier releases do not know. They then get no replica, and do not open the folder. */
+  /**
+   * Becomes 2 once the stream uses a feature that earlier releases do not know. Those then get no replica, and refuse
+   * to open the data directory.
+   */
   readonly format: 1 | 2;
   /** The random id of this replica. A node that lost its disk comes back with its old name, but as another replica. */
   readonly holder: string;
   readonly terms: readonly Term[];
-  /** Set from the first repair on. */
+  /** The ranges that were repaired from other replicas. Set once the log of repairs exists. */
   readonly repairs?: readonly Repair[];
-  /** A leader notes it from time to time and after a merge, and its followers too. A successor that lacks such records has lost them, for example through a restore. */
+  /**
+   * How far the records are known to be confirmed. The leader stores it periodically and after a merge, and replicates
+   * it. A successor without these records has lost them, for example through a restore.
+   */
   readonly confirmed?: ConfirmedMark;
-  /** The stream had one replica, and its first follower is not complete yet. */
+  /** Set while a stream that had one replica waits for its first follower to become complete. */
   readonly isGrowing?: true | undefined;
-  /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
+  /** The `damageId` of the state store when the consumers and positions here were last known to be intact. */
   readonly mended?: number | undefined;
-  /** The last run that has ended gracefully with a whole disk, and the end of its log. A backup from before that moment lacks this note. */
+  /**
+   * The graceful-shutdown marker: the last run that ended with an intact disk, and the end of its log. A backup from
+   * before that moment does not have it.
+   */
   readonly stopped?: { readonly run: string; readonly next: number };
 }
 
@@ -60,7 +69,7 @@ function isHeldRow(row: unknown): row is HeldRow {
   return typeof row === 'object' && row !== null && 'format' in row && (row.format === 1 || row.format === 2);
 }
 
-/** What a row must note besides a new definition. */
+/** Returns the fields of a row that must change together with a new definition. */
 export function describeChange(
   { definition: old, isGrowing }: HeldRow,
   definition: StreamDefinition,
@@ -70,37 +79,56 @@ export function describeChange(
   return { format: 2, isGrowing: grows ? true : undefined };
 }
 
-/** The records, terms and positions of a replicated stream, on the disk of this node. */
+/**
+ * The storage of one replicated stream on this node: its log, repairs and row (terms and replica id). `StreamReplica`
+ * owns it in every role, and serializes the calls that change files. A leader appends through `ConfirmedLog`, and a
+ * follower stores updates with `apply`.
+ *
+ * It is either open or closed, and `log` and `repairs` throw while it is closed. Reopening replaces both objects and
+ * ends their readers.
+ *
+ * Invariants:
+ * - A follower stores a term before the records of that term.
+ * - A replica that has lost files gets a new id (`holder`) before it follows again.
+ * - A truncation first removes the repairs of the truncated records.
+ * - To free disk space, a follower deletes only records that its leader has deleted.
+ */
 export class HeldStream {
-  /** Random. It names the time from the start of this replica to its stop. */
+  /** Random id of this run of the replica, which lasts from its start to its stop. */
   readonly run: string;
-  /** See `CopyUpdate.released`. */
+  /** Records before this sequence are no longer needed, so followers may delete them; see `CopyUpdate.released`. */
   released = 0;
-  /** An opening has found the end of the log incomplete, and no leader has completed it since. */
+  /**
+   * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
+   */
   hasLostEnd = false;
-  /** See `Succession.isProven`. */
+  /**
+   * True if this replica has had every confirmed record at some time since its start, and has lost no files since. Its
+   * disk is then neither restored nor truncated.
+   */
   isProven = false;
-  /** This node is the leader, or has compared its log with no other leader since it was. */
+  /** True from a takeover until this node aligns its log with another leader. */
   wasLeader = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
   #repairs: Repairs | undefined;
   #hold: LogHold | undefined;
+  /** Appends the batches of updates while this node is a follower. */
   #writer: StreamLeader | undefined;
-  /** See `Log.missingFrom`. It outlasts an opening. */
+  /** The lowest `Log.missingFrom` seen: where the oldest deleted or replaced file began. It survives a reopening. */
   #missingFrom: number | undefined;
   readonly #mayDropAlone: (isFull: boolean) => boolean;
-  /** The oldest record of the leader, as its last update said. */
+  /** The leader's oldest sequence, as of its last update. */
   #leaderFirst = 0;
-  /** See `CopyUpdate.grace`. */
+  /** The grace period of the leader's log, as of its last update. */
   #leaderGrace: LogGrace | undefined;
-  /** The last call of `keepFrom`. It outlasts an opening. */
+  /** The argument of the last `keepFrom`. It survives a reopening. */
   #keptFrom = 0;
-  /** This node has deleted records for its disk, and has had little space since. */
+  /** True from dropping records for a full disk until `checkSpace` succeeds. */
   #hasDropped = false;
 
-  /** `mayDropAlone` says whether a disk that is nearly full may take records that no other leader has given up. */
+  /** `mayDropAlone` decides whether a nearly full disk may drop records that no other leader has deleted. */
   constructor(row: HeldRow, parts: CopyParts, mayDropAlone: (isFull: boolean) => boolean) {
     this.run = parts.newId();
     this.#row = row;
@@ -112,30 +140,32 @@ export class HeldStream {
     return this.#row;
   }
 
-  /** Throws `unavailable` while it is closed. */
+  /** The open log. Throws `unavailable` while the stream is closed. */
   get log(): Log {
     if (this.#log !== undefined) return this.#log;
     throw this.#closedError();
   }
 
-  /** Reads the log with its repairs. Throws `unavailable` while it is closed. */
+  /** Reads the log with its repairs. Throws `unavailable` while the stream is closed. */
   get repairs(): Repairs {
     if (this.#repairs !== undefined) return this.#repairs;
     throw this.#closedError();
   }
 
-  /** True if damage may have taken consumers, positions or terms. */
+  /** True if corruption of the state store may have destroyed consumers, positions or terms. */
   get isDamaged(): boolean {
     const { damageId } = this.#parts.store;
     return damageId !== undefined && damageId !== this.#row.mended;
   }
 
-  /** True if files were deleted under this node. It is no replica then, until `beginAgain`. */
+  /**
+   * True if files of the log were deleted externally. The node does not count as a replica then, until `beginAgain`.
+   */
   get lacksFiles(): boolean {
     return this.#missingFrom !== undefined;
   }
 
-  /** The run at whose end this disk still is, if it has lost nothing since. */
+  /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
   get stoppedRun(): string | undefined {
     const { stopped } = this.#row;
     const isWhole = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.lacksFiles;
@@ -151,7 +181,10 @@ export class HeldStream {
     return { terms: this.#row.terms, next: this.log.next };
   }
 
-  /** True if that leader has begun the stream anew, because it knew nothing of this one. It must give way, so that records keep their sequences. */
+  /**
+   * True if the leader of `place` has created the stream anew because it did not know this one. That leader must step
+   * down, so that records keep their sequences.
+   */
   isOlderThan(place: StreamPlace): boolean {
     const { definition, createdMs } = this.row;
     const term = reachedTerms(this.history).at(-1)?.number;
@@ -168,7 +201,7 @@ export class HeldStream {
       findGrace: () => this.#leaderGrace,
     });
     const log = this.#log;
-    // A grace period may have kept what an earlier definition has released.
+    // A grace period may have retained records that an earlier definition had released.
     this.released = Math.min(this.released, log.first);
     this.hasLostEnd ||= log.loss !== undefined;
     log.listenMissing?.(() => {
@@ -178,22 +211,22 @@ export class HeldStream {
     this.#use(log);
   }
 
-  /** See `CopyPeer.read`. */
+  /** Reads this node's own records for a replica that repairs its log. */
   async read(range: SequenceRange): Promise<HeldRecords> {
     const { history, repairs } = this;
     const batches = await repairs.readOwn(range);
-    // After a cut, the history would not fit the records.
+    // If the log was truncated or reopened meanwhile, the history may not match the records.
     if (this.#repairs !== repairs) throw this.#closedError();
     return { history, batches };
   }
 
-  /** Comes when the term of this leader is stored. */
+  /** Called when this node has stored its term as the new leader. */
   noteTakeOver(): void {
     this.hasLostEnd = false;
     this.isProven = this.wasLeader = true;
   }
 
-  /** Comes after an update. Returns true if this node is a complete follower now. */
+  /** Called after an update. Returns true if this node is now a complete follower. */
   noteIfComplete(): boolean {
     const last = this.#row.terms.at(-1);
     const isComplete = this.#isCopy() && (last?.first ?? 0) <= this.log.next;
@@ -202,7 +235,10 @@ export class HeldStream {
     return isComplete;
   }
 
-  /** Becomes another replica, which has only the records before its first missing file. The leader MUST have all later ones. */
+  /**
+   * Restarts as a new replica, with a new id and only the records before its first missing file. The leader MUST have
+   * all later ones.
+   */
   async beginAgain(): Promise<void> {
     await this.save({ holder: this.#parts.newId() });
     await this.reopen();
@@ -211,7 +247,7 @@ export class HeldStream {
     const from = Math.max(first, Math.min(next, missingFrom ?? next));
     this.hasLostEnd = true;
     await this.cut(from);
-    // An older file may have gone meanwhile.
+    // Keep the mark if an older file has disappeared meanwhile.
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
   }
 
@@ -219,7 +255,8 @@ export class HeldStream {
   async checkSpace(): Promise<void> {
     const { readHeadroom, self } = this.#parts;
     const headroom = await readHeadroom?.();
-    // The space of one deleted file does not count. Otherwise two full replicas would hand the stream back and forth.
+    // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
+    // back and forth.
     const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
     if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
@@ -227,12 +264,15 @@ export class HeldStream {
     this.#hasDropped = false;
   }
 
-  /** Rejects if the disk refuses a write. That of a shrinking stream would go to the reserve, and prove nothing. */
+  /**
+   * Rejects if the disk refuses a write. For a shrinking stream it checks the free space instead, because the write
+   * would use the disk's reserve and prove nothing.
+   */
   tryWrite(): Promise<void> {
     return this.#isShrinking ? this.checkSpace() : this.save({});
   }
 
-  /** Retention may delete the records before this one. */
+  /** Lets retention delete the records before `sequence`. */
   keepFrom(sequence: number): void {
     this.#keptFrom = sequence;
     this.#hold?.move(sequence);
@@ -254,7 +294,7 @@ export class HeldStream {
 
   /** Ends all readers, holds and cleaners, and syncs the log. */
   async reopen(): Promise<void> {
-    // An opening cannot know that the oldest file is missing.
+    // Check the files while the log is open. A new opening cannot detect that the oldest file is missing.
     await this.#log?.checkFiles?.();
     await this.close();
     await this.open();
@@ -271,8 +311,9 @@ export class HeldStream {
   }
 
   /**
-   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no leader and no follower without
-   * that. The heap limits the number of rows, and the store of the leader has accepted the consumers and positions.
+   * Stores a change of the row, together with other changes. The write is exempt from the size limit of the state
+   * store, because without it a stream gets neither a leader nor a follower. The data stays bounded: the heap limits
+   * the number of rows, and the leader's store has accepted the consumers and positions.
    */
   async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
     const row = { ...this.#row, ...change };
@@ -282,7 +323,10 @@ export class HeldStream {
     await store.stored();
   }
 
-  /** Takes the id and the definition of the leader, whose log begins with the one here. Resolves with false if that is another stream. */
+  /**
+   * Adopts the id and the definition of the leader, of whose log the local one is a prefix. Resolves with false if the
+   * leader has a different stream.
+   */
   async follow({ id, definition }: StreamFacts, format: 2 | undefined): Promise<boolean> {
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
@@ -294,22 +338,25 @@ export class HeldStream {
     return true;
   }
 
-  /** See `HeldRow.confirmed`. Never rejects. */
+  /** Stores `HeldRow.confirmed`. Never rejects. */
   markConfirmed(confirmed: ConfirmedMark): Promise<void> {
     return this.#note({ confirmed });
   }
 
-  /** See `HeldRow.stopped`. This run MUST NOT take part in any later receipt. Never rejects. */
+  /**
+   * Stores the graceful-shutdown marker `HeldRow.stopped`. This run MUST NOT take part in any later receipt. Never
+   * rejects.
+   */
   async markStopped(): Promise<void> {
     if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
     await this.#note({ stopped: { run: this.run, next: this.#log.end } });
   }
 
-  /** See `Log.cutEnd`. */
+  /** Truncates the log, so that its next record gets the sequence `from`; see `Log.cutEnd`. */
   async cut(from: number): Promise<void> {
     await this.reopen();
     const { log, repairs } = this;
-    // Other records get these sequences, so no repair for them may stay or arrive.
+    // These sequences will be reused, so remove their repairs and prevent new ones.
     this.#repairs = undefined;
     try {
       await repairs.close();
@@ -326,9 +373,10 @@ export class HeldStream {
     }
   }
 
-  /** Stores an update of the leader. With `isFirst`, its state replaces the one here. */
+  /** Stores an update from the leader. With `isFirst`, its consumers and positions replace the local ones. */
   apply(update: CopyUpdate, isFirst: boolean): Promise<void> {
-    // First, because a full disk refuses the rest until it has deleted these records.
+    // Set these first, because a full disk refuses the update until it has dropped the records that the leader has
+    // deleted.
     this.#leaderFirst = update.first;
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
@@ -339,7 +387,7 @@ export class HeldStream {
   async #store({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
     const { store, local } = this.#parts;
     const { stream, definition } = this.#row;
-    // Terms are safe before their records come, or these would count as records of the term before.
+    // Store terms before their records, which would otherwise count as records of the previous term.
     if (terms !== undefined && isFirst) {
       await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [
         ...listStateDeletions(store, stream),
@@ -362,14 +410,15 @@ export class HeldStream {
     }
     await (changes.length > 0 ? Promise.all([this.log.stored(), store.stored()]) : this.log.stored());
     this.keepFrom(first);
-    // This also applies the limits of the stream, but to the files here. What the leader deleted only for its full disk stays.
+    // `trim` also applies the stream's limits to the local files. Records that the leader deleted only for its own full
+    // disk stay here.
     if (first > this.log.first) this.log.trim(released);
   }
 
   async delete(): Promise<void> {
     const { logs, store } = this.#parts;
     const { stream } = this.#row;
-    // A full disk refuses the last write of the log, which nobody needs now.
+    // Ignore errors of closing. A full disk refuses the last write of the log, which is no longer needed.
     await Promise.allSettled([this.close()]);
     if (this.#row.repairs !== undefined) await logs.remove(repairsLogName(stream));
     await logs.remove(logName(stream));
@@ -377,7 +426,7 @@ export class HeldStream {
     await store.stored();
   }
 
-  /** Stores what the stream can do without. */
+  /** Stores an optional change of the row. A failure is only logged. */
   async #note(change: Partial<HeldRow>): Promise<void> {
     try {
       await this.save(change);
@@ -389,12 +438,15 @@ export class HeldStream {
     }
   }
 
-  /** True if the last term counts on this node. */
+  /** True if the last term names this node as a follower. */
   #isCopy(): boolean {
     return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
   }
 
-  /** A follower deletes only what its leader has deleted. With less, it would lose the rest for all readers when it takes over. */
+  /**
+   * Decides whether a nearly full disk may drop the records before `next`. A follower drops only what its leader has
+   * deleted. Otherwise readers would lose those records when it takes over.
+   */
   #mayDrop(next: number, isFull: boolean): boolean {
     const mayDrop = next <= this.#leaderFirst || this.#mayDropAlone(isFull);
     this.#hasDropped ||= mayDrop;
@@ -404,9 +456,10 @@ export class HeldStream {
   #use(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
     this.#hold?.release();
-    // The leader decides what may be deleted. Only old records of a topic are deleted by each node itself.
+    // The leader decides what may be deleted. The exception is `eventsPerTopic`, which each node applies itself.
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
-    // Full followers confirm nothing until the leader has deleted, so it cannot wait for the next confirmation.
+    // Followers with full disks confirm nothing until the leader has deleted records, so the leader cannot wait for the
+    // next confirmation.
     if (this.#isShrinking) this.keepFrom(Math.min(log.end, Math.max(this.#keptFrom, this.#row.confirmed?.next ?? 0)));
   }
 
@@ -414,7 +467,7 @@ export class HeldStream {
     return this.#parts.local.owners?.isShrinking(this.#row.stream) === true;
   }
 
-  /** True if this follower has records that the leader can only have deleted for its full disk. */
+  /** True if this follower has records that the leader can only have deleted because of its own full disk. */
   #keepsOlder(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;
