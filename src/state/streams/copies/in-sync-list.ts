@@ -11,29 +11,32 @@ import { type CopySender, sendableEnd } from './copy-sender.js';
 import type { HeldStream } from './held-stream.js';
 import type { StrictEntry } from './strict-entry.js';
 
-/** One session with a node that gets the records. Compare by identity: a node that returns is another `Follower`, and may have lost its disk. */
+/**
+ * One replication session with a node. Compare by identity: a node that returns is a new `Follower`, and may have lost
+ * its disk.
+ */
 export interface Follower {
   readonly name: string;
   readonly sender: CopySender;
   /** `CopySet` explains the stages, and is the only one to change them. */
   stage: 'filling' | 'joining' | 'complete';
-  /** The answer to `open`, once it has come. It has the ids by which the registry knows the replica. */
+  /** The response to `open`, once it has arrived. It has the ids by which the registry knows the replica. */
   start: CopyStart | undefined;
   isSending: boolean;
 }
 
-/** A stream from the takeover by this node until it steps down. */
+/** The state of a stream's leader, from the takeover by this node until it steps down. */
 export interface Leadership {
   /** The log and the terms on this node's disk. */
   readonly held: HeldStream;
   /** The term of the takeover. The registry knows this leader by its id, also after later terms. */
   readonly firstTerm: Term;
-  /** The entry in the registry. Only a strict stream has one. */
+  /** The stream's entry in the registry. Only a strict stream has one. */
   readonly strict: StrictEntry | undefined;
-  /** What is replicated beside the records, such as the positions of consumers. */
+  /** The state that is replicated besides the records, such as the positions of consumers. */
   readonly state: ConfirmedState;
   readonly confirmations: Confirmations;
-  /** The followers or the term have changed. */
+  /** Called when the followers or the term have changed. */
   readonly onChange: () => void;
 }
 
@@ -44,8 +47,8 @@ type ListState =
   | { readonly kind: 'alone' };
 
 /**
- * What a change of the followers adds to the number of the term. A follower that takes over adds 1, so a leader that only lost sight of it wins when
- * they meet again. For a strict stream, the registry decides that.
+ * How much a change of the followers adds to the term number. A follower that takes over adds 1, so a leader that
+ * merely lost contact with it wins when they meet again. For a strict stream, the registry decides that instead.
  */
 const termStep = { strict: 0, notStrict: 2 };
 
@@ -90,7 +93,7 @@ export class InSyncList {
     return namesOf('listed' in this.#state ? this.#state.listed : []);
   }
 
-  /** The registry names another leader, or it is a new registry that does not know this one. */
+  /** True if the registry names another leader, or is a new registry that does not know this one. */
   get isDeposed(): boolean {
     return this.#isDeposed;
   }
@@ -100,12 +103,15 @@ export class InSyncList {
     return !this.#leader.confirmations.isEnded && !this.#isDeposed;
   }
 
-  /** When `store` or `checkRegistry` last got its answer. A stream that is not strict needs none, so each call counts. */
+  /**
+   * When `store` or `checkRegistry` last got a response from the registry. For a stream that is not strict, every call
+   * counts.
+   */
   get registrySeenAtMs(): number {
     return this.#registrySeenAtMs;
   }
 
-  /** The number of the present term. */
+  /** The number of the current term. */
   get termNumber(): number {
     return (this.#leader.held.row.terms.at(-1) ?? this.#leader.firstTerm).number;
   }
@@ -118,14 +124,16 @@ export class InSyncList {
   }
 
   /**
-   * Writes a new list to the registry, and then begins a term with it. Resolves without `onStored` if one of the followers is lost meanwhile.
-   * `onStored` runs synchronously with the change of the state, so that no failure can come between them.
+   * Writes a new list to the registry, and then begins a term with it. Resolves without calling `onStored` if one of
+   * the followers is lost meanwhile. `onStored` runs synchronously with the state change, so that no failure can come
+   * between them.
    */
   async store(proposed: readonly Follower[], onStored: () => void): Promise<void> {
     const { held, strict, firstTerm, confirmations } = this.#leader;
     const isInSync = ({ sender }: Follower): boolean => sender.next >= confirmations.next;
     invariant(proposed.every(isInSync), 'a listed copy has every confirmed record');
-    // From now on the registry may list each of them, whatever it answers. A stale list stays stale until the end.
+    // From now on the registry may list each proposed follower, even if the write fails. A stale list stays stale until
+    // the write is complete.
     if ('listed' in this.#state) this.#state = { kind: 'changing', listed: this.#state.listed, proposed };
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const others = proposed.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
@@ -140,7 +148,9 @@ export class InSyncList {
     onStored();
   }
 
-  /** Stores a term with these followers, unless the present one has them. It changes neither the registry nor the state. */
+  /**
+   * Stores a term with these followers, unless the current term has them. It changes neither the registry nor `state`.
+   */
   async beginTerm(followers: readonly Follower[]): Promise<void> {
     this.requireLeading();
     const { held, strict } = this.#leader;
@@ -158,7 +168,7 @@ export class InSyncList {
     this.requireLeading();
   }
 
-  /** Nothing is confirmed from now until the next `store` or `becomeAlone`. */
+  /** Stops confirming records until the next `store` or `becomeAlone`. */
   becomeStale(): void {
     this.#state = { kind: 'stale' };
   }
@@ -181,20 +191,20 @@ export class InSyncList {
     let [next, revision, replicas] = [Infinity, Infinity, 1];
     for (const { stage, sender } of this.#followers.values()) {
       if (stage === 'filling') continue;
-      // A follower that has not reached the term would take its newest records for unconfirmed.
+      // A follower that has not reached the current term would treat its newest records as unconfirmed.
       if (!sender.hasReached(terms)) return;
       next = Math.min(next, sender.next);
       revision = Math.min(revision, sender.revision);
       replicas += 1;
     }
-    // Without a follower `next` has no bound, and would confirm all later records.
+    // `next` is infinite if there is no follower, and would then confirm all later records.
     invariant(replicas > 1, 'that the agreed followers are among the copies');
     this.#assertReplicated(state.listed, next);
     if (state.kind === 'changing') this.#assertReplicated(state.proposed, next);
     this.#confirmUpTo(next, revision, replicas);
   }
 
-  /** Finds out whether the registry still names this leader, and keeps its entry up to date. Never rejects. */
+  /** Checks whether the registry still names this leader, and keeps its entry up to date. Never rejects. */
   async checkRegistry(): Promise<void> {
     const { strict, firstTerm, held } = this.#leader;
     try {
@@ -205,7 +215,10 @@ export class InSyncList {
     }
   }
 
-  /** For a read that must see every receipt: rejects unless the followers or the registry prove that nobody has taken a strict stream over. */
+  /**
+   * Rejects unless the followers or the registry prove that nobody has taken over a strict stream. Used by reads that
+   * must see every receipt.
+   */
   async checkLeader(): Promise<void> {
     const { strict, firstTerm, held } = this.#leader;
     if (strict === undefined) return;
@@ -234,7 +247,7 @@ export class InSyncList {
 
   #confirmUpTo(next: number, revision: number, replicas: number): void {
     const { held, confirmations, strict } = this.#leader;
-    // Only a listed follower can tell the next leader of this receipt.
+    // Only a listed follower can pass this receipt on to the next leader.
     invariant(replicas > 1 || strict === undefined, 'two disks for a receipt of a strict stream');
     invariant(next <= sendableEnd(held.log), 'a confirmed record on the disk of the leader');
     held.keepFrom(Math.max(next, confirmations.next));

@@ -3,14 +3,20 @@ import type { Unlisten } from '../../../base/listeners.js';
 import { awaitsStrict, findCommonCopies } from '../keeping.js';
 import type { CopyParts } from './copy-context.js';
 
-/** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
+/**
+ * Delay before a check. It lets a program on a newly started node define its own `copies` first, and is also the retry
+ * delay.
+ */
 const pauseMs = 2000;
 
-/** Gives the streams of this leader the number of replicas in the nodes' option, as soon as every node with a data folder has that option. */
+/**
+ * Raises the replica count of the streams that this node leads to the nodes' `copies` option, once every node with a
+ * data directory has that option.
+ */
 export class InheritedCopies {
   readonly #parts: CopyParts;
   readonly #unlisten: readonly Unlisten[];
-  /** What clears the warning of each stream that could not be changed. */
+  /** For each stream that could not be changed, the function that clears its warning. */
   readonly #concerns = new Map<string, () => void>();
   #cancelTimer: CancelTimer | undefined;
   #isStopped = false;
@@ -43,7 +49,10 @@ export class InheritedCopies {
     if (local.names().some(isOpen) || this.#concerns.size > 0) this.#lookLater();
   }
 
-  /** A failure stays a warning until a later try finds nothing to do. */
+  /**
+   * Raises the replica count of one stream, if possible. A failure raises a warning, which stays until a later attempt
+   * ends without an error.
+   */
   async #raise(stream: string): Promise<void> {
     const { local, dataNodes, ownCopies, concerns, logger } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);

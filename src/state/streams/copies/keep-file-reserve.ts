@@ -4,8 +4,9 @@ import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate } from './copy-peer.js';
 
 /**
- * Calls `write` for a new replica of a file, or rejects with `disk-full`. An upload asks its replicas for space, but nobody has asked a node that gets
- * the file later. A file deletes no records to make space.
+ * Calls `write` for a new replica of a file, or rejects with `disk-full` if that would use the disk's reserve. An
+ * upload checks the space on its replicas, but that does not cover a node that receives the file later. A file never
+ * drops records to make space.
  */
 export async function keepFileReserve(
   { readHeadroom, self, arrivingFiles }: CopyParts,
@@ -13,7 +14,8 @@ export async function keepFileReserve(
   write: () => Promise<void>,
 ): Promise<void> {
   const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
-  // After the loss of a node all its files come at once, and each would find the same space.
+  // Count concurrent writes. After the loss of a node all its files arrive together, and each would see the same free
+  // space.
   arrivingFiles.bytes += bytes;
   const neededBytes = arrivingFiles.bytes;
   try {

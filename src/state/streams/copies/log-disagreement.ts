@@ -2,7 +2,10 @@ import { ClusterError } from '../../../base/errors.js';
 import { isStartWait } from '../../../base/time/start-grace.js';
 import type { CopyParts } from './copy-context.js';
 
-/** Logs why a stream has no leader, unless the last line had the same reason. Returns the `lastFault` for the next call. */
+/**
+ * Logs why a stream has no leader, unless the previous call logged the same reason. Returns the `lastFault` for the
+ * next call.
+ */
 export function logDisagreement(stream: string, error: unknown, lastFault: string, parts: CopyParts): string {
   const { clock, logger, startedAtMs } = parts;
   const level = isStartWait(error, clock.now() - startedAtMs) ? 'debug' : 'warn';

@@ -3,45 +3,57 @@ import type { CopyParts } from './copy-context.js';
 import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
-/** What a node said when it was asked for a stream. */
+/** A node's response to `status`. */
 interface ReplicaAnswer {
   readonly node: string;
-  /** Not set if it did not answer. */
+  /** `undefined` if the node did not respond. */
   readonly status: ReplicaStatus | undefined;
 }
 
-/** False for a stream of the same name that was defined while its nodes knew nothing of this one. Nodes of earlier releases send no id. */
+/**
+ * False for a stream of the same name that was defined by nodes that did not know this one. Earlier releases send no
+ * id, so their terms are compared.
+ */
 export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | WaitingStatus): boolean {
   if (id !== undefined) return id === row.id;
   return row.terms.length === 0 || terms.some((term) => row.terms.some((own) => own.id === term.id));
 }
 
-/** What the other nodes have of a stream that looks for a leader. */
+/**
+ * A summary of the other nodes' responses to `status`, from which a replica decides whether to take over a stream
+ * without a leader. Some fields list node names, and others replica ids (`holder`).
+ */
 export class OtherReplicas {
-  /** The other nodes of the last term that have not answered. */
+  /** The other nodes of the last term that did not respond. */
   readonly away: readonly string[];
   readonly hasAllAnswers: boolean;
-  /** Those that have answered, unless they stop: the disk of such a node may be the only whole one. */
+  /** Nodes that responded, except stopping ones: the disk of such a node may be the only intact one. */
   readonly answered: readonly string[];
-  /** Those that have answered, and hold back no records because of their disk. */
+  /** Nodes that responded and do not withhold records because they are failing or stopping. */
   readonly working: readonly string[];
-  /** Those that have shown all that they have, or hold back only records of an earlier term. */
+  /** Nodes that reported everything they have, or that withhold only records of an earlier term. */
   readonly heard: readonly string[];
-  /** From the nodes that know the stream as removed. */
+  /** The tombstones from nodes that know the stream was removed. */
   readonly removals: readonly RemovalNote[];
-  /** For a strict stream, a leader that has missed the change to `strict` does not count. */
+  /**
+   * True if another node is the leader. For a strict stream, a leader that missed the change to `strict` does not
+   * count.
+   */
   readonly hasLeader: boolean;
-  /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
+  /** The replica ids of the nodes that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
-  /** The ids of those that know that their disk is whole; see `Succession.isProven`. */
+  /** The ids of the replicas that know their disk is intact; see `Succession.isProven`. */
   readonly proven: readonly string[];
-  /** Those that should take over rather than this node. */
+  /** Replicas that rank above this node in the leader election. */
   readonly better: readonly (Candidate & WaitingStatus)[];
-  /** The ids of the better replicas with records that this node lacks. */
+  /** The ids of the higher-ranked replicas that have records which this node is missing. */
   readonly ahead: readonly (string | undefined)[];
-  /** The nodes that may have every confirmed record, by the terms of this node, and that do not show the stream. */
+  /** Nodes that may have every confirmed record according to this node's terms, but did not report a replica. */
   readonly missing: readonly string[];
-  /** One of the nodes that may have every confirmed record shows the stream. A replica of an earlier term knows nothing of later ones. */
+  /**
+   * True if one of the nodes that may have every confirmed record reported a replica. Others do not count, because a
+   * replica of an earlier term knows nothing of later ones.
+   */
   readonly hasPartner: boolean;
 
   constructor(row: HeldRow, own: Candidate, asked: readonly ReplicaAnswer[]) {
@@ -67,7 +79,7 @@ export class OtherReplicas {
     });
     this.ids = replicas.map(({ holder: replica }) => replica);
     this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
-    // A node of an earlier release ignores damage, and all must come to the same order.
+    // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
     const knowsDamage = replicas.every(({ isDamaged }) => isDamaged !== undefined);
     const [successor] = knowsDamage ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
     this.better = replicas.filter((replica) => isBetterLeader(replica, own, knowsDamage, successor));
@@ -79,7 +91,7 @@ export class OtherReplicas {
   }
 }
 
-/** Asks every node with a data folder. The `silent` one counts as away. */
+/** Queries the status of every node with a data directory. The node `silent` is skipped, and counts as offline. */
 export async function askOthers(
   row: HeldRow,
   own: Candidate,

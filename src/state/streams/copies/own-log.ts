@@ -14,7 +14,10 @@ import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import type { Repairs } from './repairs.js';
 
-/** The log of a leader as this node alone has it. Its readers get repairs in place of damage, and the trouble of its disk is noticed. */
+/**
+ * The leader's local view of its log, which does not wait for followers. Readers get repairs in place of corrupt
+ * records, and disk errors and hangs are reported to `DiskTrouble`.
+ */
 export class OwnLog implements Log {
   /** The id of the stream, which is the same on every leader. */
   readonly id: string;
@@ -69,7 +72,7 @@ export class OwnLog implements Log {
       get position(): number {
         return reader.position;
       },
-      // At the end, a reader waits for records and not for the disk.
+      // Do not time a read at the end of the log. It waits for new records, and not for the disk.
       next: (maxBytes) =>
         reader.position < this.#log.end ? this.#trouble.watch(reader.next(maxBytes)) : reader.next(maxBytes),
       close: () => reader.close(),

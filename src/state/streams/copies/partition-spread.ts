@@ -3,12 +3,18 @@ import { findPartitionMove, type PartitionMove } from '../machine/partition-move
 import type { CopyParts } from './copy-context.js';
 import type { StreamReplica } from './stream-replica.js';
 
-/** Also the pause between two moves. */
+/** Interval between two checks, and so also between two moves. */
 const lookMs = 2000;
-/** The nodes must be the same for this time before anything moves, so that a rolling restart is evened out once, at its end. */
+/**
+ * Time for which the set of nodes must be stable before anything moves, so that a rolling restart is rebalanced once,
+ * at its end.
+ */
 const settleMs = 30_000;
 
-/** Gives each partition that this node leads its part in the next move of its stream; see `findPartitionMove`. */
+/**
+ * Rebalances partitioned streams. It computes the next move of each stream with `findPartitionMove`, and starts it if
+ * this node leads the partition that moves.
+ */
 export class PartitionSpread {
   readonly #parts: CopyParts;
   #nodesText = '';
@@ -34,7 +40,7 @@ export class PartitionSpread {
     }
   }
 
-  /** The nodes that should have partitions; `undefined` while they change. */
+  /** Returns the nodes that should have partitions, or `undefined` while that set is not stable. */
   #findSettledNodes(): readonly string[] | undefined {
     const { self, clock, dataNodes, degraded } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
@@ -46,7 +52,7 @@ export class PartitionSpread {
     return clock.now() < this.#settledAtMs ? undefined : all.filter((name) => !avoided.includes(name));
   }
 
-  /** Nothing moves while a partition lacks its leader or a replica. */
+  /** Returns the next move. Nothing moves while a partition is missing its leader or a replica. */
   #findMove(group: string, nodes: readonly string[]): PartitionMove | undefined {
     const { self, directory, hostOf, zoneOf } = this.#parts;
     const known = directory.findPartitions(group);

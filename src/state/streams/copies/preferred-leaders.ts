@@ -1,11 +1,17 @@
 import type { CopyParts } from './copy-context.js';
 
-/** Nodes that start together do not begin their work at the same moment, so the leader gets this time to begin its own. Set in bd26d8344, which cites no measurement. */
+/**
+ * Time that a leader gets to start its own work before it hands over. Nodes that start together do not begin their work
+ * at the same moment.
+ */
 const handoverDelayMs = 2000;
 
-/** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.preferAsLeader`. */
+/**
+ * Tracks the nodes to which a leader should hand over its stream, because they have work that only a leader can do; see
+ * `StreamDirectory.preferAsLeader`.
+ */
 export class PreferredLeaders {
-  /** Empty while this node has such work itself. */
+  /** The preferred leaders. Empty while this node has such work itself. */
   nodes: readonly string[] = [];
   readonly #stream: string;
   readonly #parts: Pick<CopyParts, 'directory' | 'clock'>;
@@ -21,7 +27,10 @@ export class PreferredLeaders {
     return this.#sinceMs !== undefined;
   }
 
-  /** Sets `nodes`, which has `avoided` ones only if no other node has the work. A node that stops hands over in its own way. */
+  /**
+   * Recomputes `nodes`. It includes `avoided` nodes only if no other node has the work. It is empty on a stopping node,
+   * which has its own handover.
+   */
   update(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;
     const all =

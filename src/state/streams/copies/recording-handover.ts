@@ -1,6 +1,7 @@
 /**
- * A leader that stops hands the recording of topics to its follower. Both subscribe, and then each member publishes a marker. Events of one member keep
- * their order, so both see the same events before its marker. The leader records these, and the follower the rest.
+ * A stopping leader hands the recording of topics over to its follower without a gap. Both subscribe, and then each
+ * member publishes a marker. The events of one member stay in order, so both nodes see the same events before its
+ * marker. The leader records those, and the follower the rest.
  */
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -11,12 +12,15 @@ import type { HostedStream } from '../hosted-stream.js';
 import type { CopyParts } from './copy-context.js';
 import type { RecordingEnd, StandbyRequest } from './copy-peer.js';
 
-/** Time for each step in which all members take part. */
+/** Timeout of each step in which all members take part. */
 export const markerWaitMs = 2000;
-/** A follower that has not become the leader by then drops its events. */
+/** A follower that has not become the leader within this time drops its buffered events. */
 const standbyMaxMs = 60_000;
 
-/** The part of the leader. It records nothing afterwards. If this rejects, the next leader writes a gap. */
+/**
+ * The leader's side of the handover. The leader records nothing afterwards. If this rejects, the next leader writes a
+ * gap.
+ */
 export async function handOverRecording(
   { leader, recorder }: HostedStream,
   copy: string,
@@ -25,7 +29,7 @@ export async function handOverRecording(
   if (recorder === undefined) return;
   const { feed } = recorder;
   const { name: stream, definition } = leader;
-  // As a log line, a marker does not reach subscriptions to all topics.
+  // Use a logging topic, so that the marker does not reach subscriptions to all topics.
   const marker = `/logging/debug/handover-${parts.newId()}`;
   const markers = new Markers(marker, parts.clock);
   const { sink, subscription } = feed;
@@ -45,17 +49,17 @@ export async function handOverRecording(
   await parts.peer(copy).endRecording({ stream, marker, members });
 }
 
-/** The part of the follower: holds events until this node is the leader. */
+/** The follower's side of the handover: buffers events until this node is the leader. */
 export class Standby implements EarlyFeed {
   isComplete = false;
-  /** It has expired, or a recorder has its subscription. */
+  /** True once the standby was stopped or has expired, or a recorder has taken over its subscription. */
   isEnded = false;
   readonly #topics: readonly string[];
   readonly #feed: RecorderFeed;
   readonly #markers: Markers;
   readonly #cancelTimer: CancelTimer;
   readonly #sinceMs: number;
-  /** The subscription limits their number. */
+  /** The buffered events, as callbacks. The subscription limits their number. */
   readonly #waiting: ((sink: FeedSink) => void)[] = [];
   /** Members that have sent events, but no marker yet. */
   readonly #unmarked = new Set<string>();
@@ -76,7 +80,7 @@ export class Standby implements EarlyFeed {
     return this.#feed.subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs });
   }
 
-  /** See `CopyPeer.endRecording`. */
+  /** Completes the handover once the markers of all `members` have arrived here too. */
   async complete({ marker, members }: RecordingEnd): Promise<void> {
     if (marker !== this.#markers.topic) throw new ClusterError('unavailable', 'another handover has begun');
     await this.#markers.waitFor(members);
@@ -90,7 +94,7 @@ export class Standby implements EarlyFeed {
     return this.#feed;
   }
 
-  /** Publishers that wait for their events get a failure. */
+  /** Abandons the handover. Publishers that wait for their events get an error. */
   stop(): void {
     if (this.isEnded) return;
     this.#feed.subscription.stop();
@@ -107,7 +111,8 @@ export class Standby implements EarlyFeed {
 
   #hold(event: BusEvent): Promise<void> | undefined {
     if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
-    // The leader records what comes before a marker. But it may be gone, if this member never sends one.
+    // The old leader records events before the marker. If this member never sends a marker, that leader may have
+    // stopped without them.
     const isEarly = !this.#markers.has(event.source);
     if (isEarly) this.#unmarked.add(event.source);
     const pass = async (sink: FeedSink): Promise<void> => {
@@ -120,7 +125,7 @@ export class Standby implements EarlyFeed {
   }
 }
 
-/** The members whose marker has arrived. */
+/** Tracks the members whose marker has arrived. */
 class Markers {
   readonly topic: string;
   readonly #clock: Clock;
@@ -136,7 +141,7 @@ class Markers {
     return this.#sources.has(member);
   }
 
-  /** Returns false for an event that is no marker. */
+  /** Records a marker. Returns false if the event is not one. */
   take({ topic, source }: BusEvent): boolean {
     if (topic !== this.topic) return false;
     this.#sources.add(source);

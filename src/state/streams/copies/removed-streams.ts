@@ -10,10 +10,20 @@ import type { DropAnswer, Removal, RemovalNote, StreamIdentity } from './copy-pe
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { StrictEntry } from './strict-entry.js';
 
-/** Above this, the oldest note is deleted. A replica that has been away since then brings its stream back. */
+/**
+ * Maximum number of tombstones. Above it the oldest is deleted, and a replica that has been offline since that removal
+ * brings its stream back.
+ */
 const notesMax = 10_000;
 
-/** The ids of removed replicated streams. Without them, a node that was away would bring such a stream back. */
+/**
+ * The tombstones (`RemovalNote`) of removed replicated streams, by stream id. Without them, a node that was offline
+ * during a removal would bring the stream back.
+ *
+ * The class also announces removals to the other nodes, and decides what a replica does when it learns of a removal
+ * late. The replica deletes its stream, unless it may have accepted records since the removal. In that case the stream
+ * continues under a new id. See docs/internals/stream-repairs.md.
+ */
 export class RemovedStreams {
   readonly #parts: CopyParts;
   readonly #table: StateTable;
@@ -36,7 +46,7 @@ export class RemovedStreams {
     return { by, history };
   }
 
-  /** It counts at once, also if the disk refuses it. */
+  /** Adds a tombstone. It takes effect immediately, even if the disk refuses the write. */
   add({ stream, id, by = this.#parts.self, history }: Removal): void {
     const nowMs = Math.floor(this.#parts.clock.wallMs());
     if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
@@ -44,12 +54,18 @@ export class RemovedStreams {
     this.#parts.directory.forgetLeader(stream);
   }
 
-  /** Like `add`, for a stream that this node holds. Without the `note` of another node, this one removes it. */
+  /**
+   * Like `add`, for a stream of which this node has a replica. Without a `note` from another node, this node is the one
+   * that removes it.
+   */
   addHeld({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
     this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
   }
 
-  /** Returns true if that leader serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
+  /**
+   * Returns true if `leader` serves a removed stream, and notifies it. A lost notification is repeated at the next
+   * contact.
+   */
   tellIfRemoved(leader: string, stream: string, id = ''): boolean {
     const note = this.find(id);
     if (note === undefined) return false;
@@ -59,14 +75,15 @@ export class RemovedStreams {
   }
 
   /**
-   * For a replica that has missed a removal. If it may have records from after it, it takes a new id, which no note of a removal names, and resolves
-   * with true. It then goes on with the stream, or hands its records to a new one.
+   * Called for a replica that missed a removal. If it may have records from after the removal, it takes a new id that
+   * has no tombstone, and the result is true. The replica then continues the stream, or submits its records to a new
+   * one.
    */
   async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
     const { stream, id, definition } = held.row;
     const all = [...notes];
     let newId = toNextId(id);
-    // Other replicas may have gone on, and that stream may be removed too.
+    // Other replicas may have continued under the next id, and that stream may have been removed too.
     for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
       all.push(note);
       newId = toNextId(newId);
@@ -82,11 +99,14 @@ export class RemovedStreams {
     return true;
   }
 
-  /** Tells the other nodes after the deletion here, also if that fails. Resolves when no restart can bring the stream back. */
+  /**
+   * Notifies the other nodes after the local deletion, even if that fails. Resolves when no restart can bring the
+   * stream back.
+   */
   async announce({ stream, id, terms }: HeldRow, deleting: Promise<void>): Promise<void> {
     const { self, dataNodes, peer, local } = this.#parts;
     await Promise.allSettled([deleting]);
-    // The registry may have refused, which leaves the stream as it is.
+    // No tombstone exists if the registry has refused the removal. The stream is then unchanged.
     if (!this.has(id)) return deleting;
     const answers = new Map<string, DropAnswer | undefined>();
     const removal = { stream, id, ...this.find(id) };
@@ -95,7 +115,8 @@ export class RemovedStreams {
     await deleting;
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
-    // The last term of a full leader may have no follower, while that of an earlier term still has its files.
+    // The last term of a leader with a full disk may have no follower, while the follower of an earlier term still has
+    // its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -110,7 +131,7 @@ export class RemovedStreams {
     });
   }
 
-  /** Waits for the deletion on this node, and says what is stored of it. */
+  /** Waits for the local deletion, and reports how much of the removal is stored. */
   async answer({ stream, id }: StreamIdentity): Promise<DropAnswer> {
     const { closed } = this.#parts.local;
     await closed.whenTried(stream);
@@ -122,7 +143,10 @@ export class RemovedStreams {
     this.#ids.stop();
   }
 
-  /** The order of the table says nothing, because the store moves old values to the end of its log. `newest` stays, whatever the clock says. */
+  /**
+   * Deletes the oldest tombstones by their time. The order of the table is no guide, because the store moves old values
+   * to the end of its log. `newest` always stays, even if the clock was set back.
+   */
   #deleteOldest(newest: string): void {
     const others = [...this.#ids.entries()].filter(([id]) => id !== newest);
     const notes = others.map(([id, note]) => ({ id, atMs: Number(splitNote(note)[2] ?? 0) }));
@@ -137,14 +161,14 @@ export class RemovedStreams {
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
     const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
-    // Only the terms here can tell. The leader has all records that its followers have.
+    // Only the local terms can decide this. The leader has all records that its followers have.
     const hasWrittenWithout = (node: string): boolean => {
       const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
     };
-    // A serving leader can take a record at any moment, so it also stays if `by` was never a replica.
+    // A serving leader can accept a record at any moment, so it also keeps the stream if `by` was never a replica.
     if (isServing) return hasWrittenWithout(by);
-    // A node that was no replica has only heard of the removal, so any replica may have made it.
+    // If `by` was never a replica, it only relayed the removal, and any replica may have been the remover.
     const replicas = own.terms.flatMap(replicasOfTerm);
     const removers = replicas.includes(by) ? [by] : replicas;
     return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
@@ -156,14 +180,17 @@ export class RemovedStreams {
     return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
   }
 
-  /** A new stream without followers gives way to a leader with followers at once, and then needs that leader. */
+  /**
+   * True if a new stream of this name has no followers. Such a stream immediately yields to a leader with followers,
+   * and then needs that leader.
+   */
   #isMovingIn(stream: string): boolean {
     return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
   }
 
   async #store(id: string): Promise<void> {
     if (!this.#table.has(id)) {
-      // The storage refuses new values until it has seen the space.
+      // Refresh the free space first. The storage refuses new values until it has seen that space was freed.
       await this.#parts.readHeadroom?.();
       this.#table.put(id, this.#ids.get(id) ?? textToBytes(this.#parts.self));
     }
@@ -171,14 +198,17 @@ export class RemovedStreams {
   }
 }
 
-/** The node, the history and the time of a note. Earlier releases store none of them. */
+/** Splits a stored tombstone into its node, history and time. Earlier releases store none of them. */
 function splitNote(note: Uint8Array): readonly (string | undefined)[] {
   return bytesToText(note)
     .split('\n')
     .map((part) => (part === '' ? undefined : part));
 }
 
-/** Those notes of one removal that say most about the records of a replica. A note that knows less must not outvote them. */
+/**
+ * Selects the tombstones of one removal that have the most information about this replica's records. A less informed
+ * one must not override them.
+ */
 export function chooseNotes(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
   const replicas = new Set(terms.flatMap(replicasOfTerm));
   const choices = [

@@ -10,24 +10,28 @@ import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CheckedRange, StreamFacts } from './copy-peer.js';
 import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
 
-/** Records that another replica gave in place of damaged ones. They begin at the sequence `at` of the log of repairs. */
+/**
+ * A range of corrupt records that was fetched from another replica. The replacements begin at sequence `at` of the log
+ * of repairs.
+ */
 export interface Repair extends SequenceRange {
   readonly at: number;
 }
 
-/** The stored row of the stream that is repaired. */
+/** Access to the stored row of the stream that is being repaired. */
 export interface RepairedStream {
   readonly row: StreamFacts & { readonly terms: readonly Term[]; readonly repairs?: readonly Repair[] };
   save(change: { readonly repairs: readonly Repair[] }): Promise<void>;
 }
 
-/** How long consumers wait at damaged records for a node that is away. It may never come back. */
+/** How long consumers wait at corrupt records for an offline node, which may never return. */
 const patienceMs = 600_000;
 const askAgainMs = 2000;
 
 /**
- * Replaces damaged records of one open log by those of other replicas. They go into a second log. So a repair deletes nothing, the stream goes on
- * meanwhile, and two replicas with different damage can repair each other.
+ * Replaces corrupt records of one open log with those of other replicas. The replacements go into a second log, and the
+ * stream's row maps ranges to them. A repair therefore deletes nothing, the stream keeps running, and two replicas with
+ * different corruption can repair each other.
  */
 export class Repairs {
   readonly #stream: RepairedStream;
@@ -35,10 +39,11 @@ export class Repairs {
   readonly #parts: CopyParts;
   readonly #inTurn = createSerializer();
   #repairsLog: Log | undefined;
+  /** The most recently reported range that no replica could repair, with the function that clears its warning. */
   #lost: { readonly first: number; readonly clear: () => void } | undefined;
   #isClosed = false;
   readonly #closing = new Listeners<undefined>();
-  /** When consumers stop to wait. A repair ends the period. */
+  /** When consumers stop waiting for offline nodes. A successful repair resets it. */
   #waitsUntilMs: number | undefined;
 
   constructor(stream: RepairedStream, log: Log, parts: CopyParts) {
@@ -47,17 +52,23 @@ export class Repairs {
     this.#parts = parts;
   }
 
-  /** Reads the stream, and repairs damage on the way. A gap stays where no replica that answers has the records. */
+  /**
+   * Reads the stream, and repairs corrupt records on the way. A gap remains where no responding replica has the
+   * records.
+   */
   read(from: number): LogReader {
     return this.#mend(this.#log.read(from), (damage) => this.#fetch(damage));
   }
 
-  /** Like `read`, but with the records that a grace period hides. Replicas exchange these too, because any of them may lead after a rollback. */
+  /**
+   * Like `read`, but includes the records that a grace period hides. Replicas exchange those too, because any replica
+   * may be the leader after a rollback.
+   */
   readKept(from: number): LogReader {
     return this.#mend(readKept(this.#log, from), (damage) => this.#fetch(damage));
   }
 
-  /** Like `read`, but a gap comes only when no node that may have the records is away, or after a long wait. */
+  /** Like `read`, but waits at corrupt records while a node that may have them is offline, for at most `patienceMs`. */
   readPatiently(from: number): LogReader {
     const { clock } = this.#parts;
     return this.#mend(this.#log.read(from), async (damage) => {
@@ -71,7 +82,9 @@ export class Repairs {
     });
   }
 
-  /** Resolves with the first batches of a range as this node has them, hidden or not, without asking others. */
+  /**
+   * Resolves with the first batches of a range, including hidden records and stored repairs. It calls no other node.
+   */
   async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
     const limit = Math.min(next, this.#log.end);
     if (first >= limit) return [];
@@ -103,7 +116,7 @@ export class Repairs {
     }
   }
 
-  /** Deletes the repairs of records that the stream does not keep any more. */
+  /** Deletes the repairs of records that the stream no longer retains. */
   async trim(): Promise<void> {
     const first = keptFromOf(this.#log);
     if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
@@ -132,7 +145,7 @@ export class Repairs {
     return terms.slice(since).some((term) => replicasOfTerm(term).some((node) => !present.has(node)));
   }
 
-  /** In the order in which they were stored. */
+  /** All repairs, in the order in which they were stored. */
   get #all(): readonly Repair[] {
     return this.#stream.row.repairs ?? [];
   }
@@ -147,7 +160,9 @@ export class Repairs {
     });
   }
 
-  /** Resolves with nothing if there is no repair for the first record, or if that is damaged too. */
+  /**
+   * Reads stored replacements. The result is empty if the first record has no repair, or if the repair is corrupt too.
+   */
   async #readStored({ first, next }: SequenceRange): Promise<readonly RecordBatch[]> {
     const find = (): Repair | undefined => this.#all.findLast((one) => one.first <= first && first < one.next);
     if (find() === undefined) return [];
@@ -168,12 +183,12 @@ export class Repairs {
 
   async #fetch(damage: SequenceRange): Promise<readonly LogBatch[]> {
     const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#ask(name, damage)));
-    // A node that does not answer is asked again by the next reader, and by the check in the background.
+    // A node that does not respond is tried again by the next reader, and by the background check.
     const offers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     if (this.#isClosed) return [];
     const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, damage.first, records))) ?? [];
-    // Behind its own gap, a replica may have the rest.
+    // Report only up to the first end of a replica's gap, because that replica may have the rest.
     const lost = { first: damage.first, next: Math.min(damage.next, ...offers.map(([gap]) => gap?.next ?? Infinity)) };
     this.#report(lost);
     return [damageAt(lost)];
@@ -182,7 +197,7 @@ export class Repairs {
   async #ask(node: string, damage: SequenceRange): Promise<readonly LogBatch[]> {
     const { stream, id } = this.#stream.row;
     const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...damage });
-    // From the fork on, the same sequences stand for other records.
+    // From the fork on, the same sequences denote different records.
     const fork = findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history);
     return batchesBefore(batches, Math.min(fork, damage.next));
   }
@@ -212,14 +227,14 @@ export class Repairs {
     this.#lost = { first, clear };
   }
 
-  /** Resolves with `undefined` after `close`. */
+  /** Runs `use` with exclusive access to the log of repairs. Resolves with `undefined` after `close`. */
   #withLog<T>(use: (log: Log) => Promise<T>): Promise<T | undefined> {
     return this.#inTurn(async () => {
       if (this.#isClosed) return undefined;
-      // The row says first that there is such a log, so that it is deleted with the stream.
+      // Record in the row that this log exists before creating it, so that it is deleted with the stream.
       if (this.#stream.row.repairs === undefined) await this.#stream.save({ repairs: [] });
       const log = (this.#repairsLog ??= await this.#parts.logs.open(repairsLogName(this.#stream.row.stream)));
-      // If this log has lost its end, new repairs get the sequences of the lost ones.
+      // If this log has lost its end, drop the repairs that point there. New repairs will reuse those sequences.
       const repairs = this.#all.filter(({ first, next, at }) => at + next - first <= log.end);
       if (repairs.length < this.#all.length) await this.#stream.save({ repairs });
       return use(log);

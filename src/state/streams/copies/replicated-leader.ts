@@ -19,14 +19,24 @@ import type { StrictEntry } from './strict-entry.js';
 
 /** How long a merger stays in memory after its last use. */
 const mergerIdleMs = 60_000;
-/** How often the leader of a strict stream asks whether the registry still knows it. */
+/** Interval at which the leader of a strict stream checks that the registry still names it. */
 const entryCheckMs = 10_000;
-/** The same for a degraded leader, which hands over as soon as the registry answers. */
+/** Interval of the registry check for a degraded leader, which hands over as soon as the registry responds. */
 const degradedCheckMs = 500;
-/** How often a leader that gets records notes how far they are confirmed. */
+/** Interval at which a leader stores how far its records are confirmed, if that has changed. */
 const markMs = 5000;
 
-/** Runs a replicated stream while this node is its leader: serves it, takes the records of merges, and watches the disk. */
+/**
+ * Runs a replicated stream while this node is its leader. `StreamReplica` creates one per takeover, calls `start`, then
+ * `tick` periodically, and finally `stop`. It is never reused.
+ *
+ * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that receipts and readers see only confirmed records.
+ * `CopySet` does the replication. The leader announces its term and followers in the directory, appends the records
+ * that returning replicas submit (`merge`), and watches its own disk.
+ *
+ * It never steps down by itself. It sets `mustLeave` when it is deposed, its start or its disk has failed, or a
+ * follower should lead instead, and `StreamReplica` then ends it. After `stop`, nothing more is confirmed.
+ */
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
   readonly copies: CopySet;
@@ -39,14 +49,15 @@ export class ReplicatedLeader {
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
-  /** Merged records before this sequence count as confirmed; see `keepMerged`. */
+  /** Merged records before this sequence count as confirmed; see `#keepMerged`. */
   #mergedEnd = 0;
   #entryCheckedAt: number;
   #markedAt: number;
   #isTryingCopy = false;
   #hasStartFailed = false;
-  /** This follower could store a change while the disk here was full or hanging. */
+  /** A follower that could store a change while the local disk was full or hanging. */
   #betterCopy: string | undefined;
+  /** The term and followers last announced in the directory, as JSON, so that an unchanged claim is not repeated. */
   #claimed = '';
 
   constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: CopyParts) {
@@ -65,29 +76,29 @@ export class ReplicatedLeader {
     this.#markedAt = parts.clock.now();
   }
 
-  /** The follower that takes over first. */
+  /** The follower that is first in line to take over. */
   get copy(): string | undefined {
     return this.copies.inSync.names[0];
   }
 
-  /** What other nodes learn of the followers. */
+  /** The followers as they are announced to other nodes. */
   get copyNames(): CopyNames {
     const { names } = this.copies.inSync;
     return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
 
-  /** The disk here has failed, is full, hangs or has lost files, and a follower can go on. */
+  /** True if the local disk has failed, is full, hangs or has lost files, and a follower can take over. */
   get mustHandOver(): boolean {
     const hasFailed = this.#log?.hasFailed === true || this.#held.lacksFiles;
     return this.#electable.some((name) => hasFailed || name === this.#betterCopy);
   }
 
-  /** Another node is the leader or should be, or this one must begin again. */
+  /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
   get mustLeave(): boolean {
     return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
   }
 
-  /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
+  /** Starts serving the stream immediately. Receipts and readers wait for the first confirmation. */
   async start(standby: Standby | undefined): Promise<void> {
     const { row } = this.#held;
     const { confirmations } = this;
@@ -137,15 +148,15 @@ export class ReplicatedLeader {
     }
   }
 
-  /** Takes nothing new, and resolves when the rest is confirmed. */
+  /** Rejects new work, and resolves when the pending writes are confirmed or have failed. */
   async drain(reason: ClusterError): Promise<void> {
     this.#hosted?.retire(reason);
     if (this.copies.inSync.state === 'stale') return;
-    // The writers get the error.
+    // Errors are ignored here, because the writers get them.
     await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
   }
 
-  /** Drains the stream if it should go to a certain follower, and resolves with that one. */
+  /** If the stream should move to a particular follower, drains it and resolves with that follower. */
   async prepareHandover(): Promise<string | undefined> {
     const nextLeader = this.#nextLeader;
     const { isDeposed } = this.copies.inSync;
@@ -172,7 +183,10 @@ export class ReplicatedLeader {
     this.copies.close();
   }
 
-  /** See `CopyPeer.merge`. */
+  /**
+   * Appends those records of a returning replica that the stream does not have yet. Resolves when the sender may delete
+   * them.
+   */
   async merge({ term, fork, terms, consumers, batches }: MergeOffer): Promise<void> {
     const hosted = this.#hosted;
     const { log, row } = this.#held;
@@ -193,7 +207,7 @@ export class ReplicatedLeader {
       }
       await log.stored('synced');
     } catch (error) {
-      // It may know records that are not there.
+      // Discard the merger, because it may have indexed records that were not stored.
       if (this.#merger === merger) this.#useMerger(undefined);
       throw error;
     }
@@ -203,8 +217,9 @@ export class ReplicatedLeader {
   }
 
   /**
-   * The sender deletes its records now, although no follower has them yet. If this leader is replaced before one has, it must hand them in again. Without
-   * the mark, the replica of a strict stream would take them for records that never got a receipt.
+   * Marks merged records as confirmed although no follower has them yet, because the sender deletes them now. If this
+   * leader is replaced before they are replicated, it must submit them again. Without the mark, a strict stream would
+   * truncate them as records that never got a receipt.
    */
   async #keepMerged(end: number): Promise<void> {
     const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
@@ -218,8 +233,9 @@ export class ReplicatedLeader {
   }
 
   /**
-   * The nodes that could take over. A new leader needs its disk to complete a follower. Until its first confirmation, the earlier replicas of a strict stream
-   * lack nothing, and the registry decides among them.
+   * The nodes that could take over. These are normally the in-sync followers, but a new leader with a bad disk cannot
+   * complete one. Until its first confirmation, the earlier replicas of a strict stream still have every record, and
+   * the registry decides among them.
    */
   get #electable(): readonly string[] {
     const { names } = this.copies.inSync;
@@ -229,14 +245,17 @@ export class ReplicatedLeader {
     return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
   }
 
-  /** If no follower has space either, the stream stays: without a leader, nobody could read it. */
+  /**
+   * Searches for a follower whose disk works. If there is none, the stream stays here, because nobody could read it
+   * without a leader.
+   */
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;
     for (const name of this.#findDiskTargets()) {
       try {
         await this.#parts.peer(name).tryDisk({ stream, id });
-        // After a pause of this process, the disk only seemed to hang.
+        // Check again: after a pause of this process, the disk only seemed to hang.
         if (this.#trouble.isBlocked) this.#betterCopy = name;
         break;
       } catch (error) {
@@ -247,18 +266,24 @@ export class ReplicatedLeader {
     this.#isTryingCopy = false;
   }
 
-  /** The work of a leader, such as sending a queue, makes space on its disk. It could never go on if the stream left it for a node without that work. */
+  /**
+   * The nodes to which a disk problem may move the stream. Work that only the leader can do, such as sending a queue,
+   * frees disk space. It would never continue if the stream moved to a node without that work.
+   */
   #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
     if (this.#trouble.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
-    // A node of an earlier release does not say what work it has.
+    // Earlier releases do not announce their work, so their nodes count as able.
     const earlier = findLacking(dataNodes(), ({ isCurrent }) => isCurrent);
     const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
     return this.#electable.filter((name) => able.has(name));
   }
 
-  /** A new registry must learn of the stream while its replicas are there. After a failure, the others could not enter it. */
+  /**
+   * Refreshes the registry entry. A new registry must learn of the stream while its replicas are online. After a
+   * failure, the remaining ones could not register it.
+   */
   async #checkEntry(): Promise<void> {
     this.#entryCheckedAt = this.#parts.clock.now();
     if (this.copy !== undefined) await this.copies.inSync.checkRegistry();

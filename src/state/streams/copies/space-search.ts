@@ -3,9 +3,12 @@ import type { CopyParts } from './copy-context.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 
-/** The log asks every 5 seconds while its disk is nearly full, so an answer serves the next two questions. */
+/**
+ * Lifetime of a search result. The log calls `mayDrop` every 5 seconds while its disk is nearly full, so one result
+ * serves the next two calls.
+ */
 const answerAgeMaxMs = 12_000;
-/** How long a leader with a nearly full disk keeps its records for a replica that is away or behind. */
+/** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
 const patienceMs = 600_000;
 
 /** The complete followers, and those among them that may become the leader. */
@@ -14,18 +17,18 @@ interface Copies {
   readonly able: readonly string[];
 }
 
-/** What the other replicas have said about their disks. */
+/** The result of querying the other replicas for free space. */
 interface Answer {
   readonly atMs: number;
-  /** A complete follower with space. */
+  /** A complete follower with free space. */
   readonly target: string | undefined;
-  /** A replica has not answered, or it has space and is not complete yet. */
+  /** True if a replica did not respond, or has space but is not complete yet. */
   readonly isOpen: boolean;
 }
 
 /**
- * Looks for a follower with space before a leader deletes records for its own disk. Readers get only what the leader has, and so do new followers. So these
- * records would be lost, although another disk still has them.
+ * Searches for a follower with free space before a leader drops records for its own full disk. Readers and new
+ * followers get only what the leader has, so those records would be lost although another disk still has them.
  */
 export class SpaceSearch {
   readonly #held: HeldStream;
@@ -47,7 +50,10 @@ export class SpaceSearch {
     return target !== undefined && this.#listCopies().able.includes(target) ? target : undefined;
   }
 
-  /** See `LogOptions.mayDrop`. A disk that refuses records waits for no replica that is away. */
+  /**
+   * Decides whether the log may drop records, and starts a new search; see `LogOptions.mayDrop`. A disk that already
+   * refuses records (`isFull`) does not wait for offline replicas.
+   */
   mayDrop(isFull: boolean): boolean {
     const answer = this.#findAnswer();
     if (!this.#isAsking) void this.#ask();
@@ -75,11 +81,11 @@ export class SpaceSearch {
     this.#isAsking = false;
   }
 
-  /** Resolves with `undefined` if the node does not say. */
+  /** Resolves with `undefined` if the query fails for a reason other than the node's disk. */
   async #hasSpace(node: string): Promise<boolean | undefined> {
     const { dataNodes, peer, logger } = this.#parts;
     const { stream, id } = this.#held.row;
-    // An earlier release does not know the question.
+    // Earlier releases do not support this query.
     if (dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) return false;
     try {
       await peer(node).tryDisk({ stream, id, needsRoom: true });

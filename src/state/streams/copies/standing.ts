@@ -1,32 +1,38 @@
-/** How a replica judges itself when its stream needs a leader. For a strict stream, `StrictEntry` has the last word. */
+/**
+ * The rules by which a replica decides whether to take over a stream. For a strict stream, `StrictEntry` makes the
+ * final decision.
+ */
 import type { Logger } from '../../../base/logger.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import type { OtherReplicas } from './other-replicas.js';
 
-/** What a replica knows about itself. */
+/** A replica's knowledge of its own state. */
 export interface Standing {
   readonly held: HeldStream;
-  /** It was a complete follower at its last update. */
+  /** True if the replica was a complete follower at its last update. */
   readonly hasAll: boolean;
-  /** It gave up being the leader, and has stored nothing since. */
+  /** True if the replica stepped down because of its disk, and has stored nothing since. */
   readonly hasDiskFailed: boolean;
-  /** Its time to wait for the other nodes of its last term is not over. */
+  /** True while the replica still waits for the other nodes of its last term. */
   readonly mayWait: boolean;
 }
 
-/** True if this node should try to take over. With `isPatient`, it needs the answers of all nodes. */
+/** True if this node should try to take over. With `isPatient`, all nodes must have responded. */
 export function isNextLeader(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
   if (others.hasLeader || (standing.hasDiskFailed && standing.mayWait)) return false;
-  // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
+  // A node that does not respond may have more records, or be taking over. The wait is limited, because a node whose
+  // disk hangs stays a member and never responds.
   if (isPatient && !others.hasAllAnswers) return false;
   return standing.held.row.definition.strict === true || isBest(standing, others, logger);
 }
 
-/** For a stream that is not strict. False while this node waits for the other nodes of its last term. */
+/**
+ * The election rule of a stream that is not strict. False while this node waits for the other nodes of its last term.
+ */
 function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
   const { ids, away, better } = others;
-  // The terms that name the partner may be lost.
+  // Corruption may have destroyed the terms that name the other replicas.
   if (mayWait && held.isDamaged && ids.length === 0) return false;
   if (better.length > 0) return false;
   if (hasAll || away.length === 0) return true;
@@ -36,7 +42,7 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logg
   return true;
 }
 
-/** True if the leader counts on the replica of this node, and another node could get one. */
+/** True if this node is an in-sync follower, and another node could replace it. */
 export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory, dataNodes }: CopyParts): boolean {
   const place = directory.find(stream);
   if (place?.present !== true || place.copies?.includes(self) !== true) return false;
@@ -46,8 +52,9 @@ export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory
 }
 
 /**
- * True if a follower should not wait for a leader that is still a member. Only the registry can fence that one, so the stream must be strict.
- * A stream that records topics stays, because it would lose the events that wait for that leader.
+ * True if a follower should replace an unresponsive leader that is still a member. Only the registry can fence that
+ * leader, so the stream must be strict. A stream that records topics is excluded, because it would lose the events that
+ * are in flight to that leader.
  */
 export function shouldDepose(
   leader: string,
@@ -56,11 +63,11 @@ export function shouldDepose(
 ): boolean {
   const { strict, topics } = row.definition;
   if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
-  // The stream would go back to the node whose work needs it.
+  // If only the old leader has work that needs the stream, the stream would move straight back.
   return directory.isPreferredLeader(row.stream) || !directory.findPreferredLeaders(row.stream).includes(leader);
 }
 
-/** See `Term.isDoubtful`. */
+/** True if this node may be missing confirmed records when it takes over, which sets `Term.isDoubtful`. */
 export function mayLackRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
   const isAlone = ids.length === 0 || missing.length > 0;
   return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));

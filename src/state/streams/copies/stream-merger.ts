@@ -7,21 +7,27 @@ import { scanLog } from '../reading/log-scan.js';
 import type { IndexPlace } from '../capacity/index-table.js';
 import { RecentIds } from '../stream-index.js';
 
-/** Sequences in a row. */
+/** A half-open range of consecutive sequences. */
 interface Run {
   readonly first: number;
   next: number;
 }
 
 /**
- * Finds the records of the other half of a partition that a stream does not have yet. Both halves can have the same record: from an edge, from a
- * writer that repeated an id, or from an earlier merge.
+ * Selects those records from the other side of a partition that a stream does not have yet. Both sides can have the
+ * same record: from an edge, from a writer that repeated an id, or from an earlier merge.
  */
 export class StreamMerger {
   readonly fork: number;
   readonly ids: RecentIds;
-  /** Resolves when the log was read from the fork on. What is appended meanwhile and later must be passed to `ids` and `addOrigin`. */
+  /**
+   * Resolves when the log has been scanned from the fork on. Records that are appended meanwhile or later must be
+   * passed to `ids` and `addOrigin`.
+   */
   readonly ready: Promise<unknown>;
+  /**
+   * The sequences that the stream already has, as sorted runs, by the id of the term or log in which they originated.
+   */
   readonly #known = new Map<string, Run[]>();
 
   constructor(log: Log, fork: number, place: IndexPlace) {
@@ -30,7 +36,10 @@ export class StreamMerger {
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
   }
 
-  /** Notes the records that were written in the terms of this leader. Call it before each `select`, because a merger serves several merges. */
+  /**
+   * Registers the records that were written in the terms of this leader. Call it before each `select`, because a merger
+   * serves several merges.
+   */
   addTerms(terms: readonly Term[], end: number): void {
     for (const [index, { id, first }] of terms.entries()) {
       this.addOrigin({ log: id, life: 0, first, next: terms[index + 1]?.first ?? end });
@@ -40,14 +49,16 @@ export class StreamMerger {
   addOrigin({ log, first, next }: BatchOrigin): void {
     const runs = this.#known.get(log) ?? [];
     this.#known.set(log, runs);
-    // A binary search: a source with a filter leaves many runs.
+    // Binary search, because a source with a filter leaves many runs.
     const index = countUpTo(runs, first);
     const before = runs[index - 1];
     if (before !== undefined && before.next >= first) before.next = Math.max(before.next, next);
     else if (first < next) runs.splice(index, 0, { first, next });
   }
 
-  /** The parts of a batch that are new, each with the identity that it had first. `terms` is the history of the sender. */
+  /**
+   * Returns the new parts of a batch, each with its original identity (`origin`). `terms` is the history of the sender.
+   */
   select(batch: RecordBatch, terms: readonly Term[]): readonly NewBatch[] {
     const { origin, timeMs } = batch;
     const shift = origin === undefined ? 0 : origin.first - batch.first;
@@ -58,7 +69,8 @@ export class StreamMerger {
       const { sequence } = cursor;
       const log = origin?.log ?? findTerm(terms, sequence)?.id;
       if (log === undefined || this.#has(log, sequence + shift)) continue;
-      // Life 0 marks a record of an earlier merge. Ids of records from sources belong to those streams.
+      // Deduplicate by id only for own records and those of an earlier merge (`life` 0). The ids of records from
+      // sources belong to the source streams.
       if ((origin?.life ?? 0) === 0 && this.#hasId(cursor)) continue;
       const last = runs.at(-1);
       if (last?.log === log && last.next === sequence) last.next += 1;
@@ -84,14 +96,14 @@ export class StreamMerger {
 
   async #scan(log: Log): Promise<void> {
     await log.stored();
-    // A rollback would show a record twice if an earlier merge of it is hidden now.
+    // Include hidden records. Otherwise a rollback would reveal a record that was merged twice.
     await scanLog({ end: log.end, read: (from) => readKept(log, from) }, this.fork, ({ origin }) => {
       if (origin !== undefined) this.addOrigin(origin);
     });
   }
 }
 
-/** The number of runs that begin at a sequence or before it. */
+/** Returns the number of runs that begin at or before `sequence`. */
 function countUpTo(runs: readonly Run[], sequence: number): number {
   let [from, to] = [0, runs.length];
   while (from < to) {
