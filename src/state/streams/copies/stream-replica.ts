@@ -34,14 +34,20 @@ import { isNextLeader, isReplaceableCopy, mayLackRecords, shouldDepose, type Sta
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { giveUpTail } from './tail.js';
 
-/** How long a node that may lack records waits for the other node of its last term, before it takes over. */
+/** How long a node that may be missing records waits for the other nodes of its last term before it takes over. */
 const partnerWaitMs = 10_000;
-/** How long a replica of a strict stream lets another one go first although it has all confirmed records itself. */
+/** How long a replica of a strict stream that has all confirmed records still defers to another replica. */
 const patienceMs = 2000;
-/** How long it lets one begin that the registry names already. It is shorter than the wait of `#mayDrop`. */
+/**
+ * How long a replica waits for a new leader that the registry already names to start. It is shorter than the wait in
+ * `#mayDrop`.
+ */
 const enteredWaitMs = 15_000;
 
-/** The leader whose updates this node takes. */
+/**
+ * A follower's session with the leader (`home`) whose updates it accepts. `isNew` is true until the first update is
+ * stored.
+ */
 interface Session {
   readonly id: string;
   readonly home: string;
@@ -49,8 +55,20 @@ interface Session {
 }
 
 /**
- * One stream with followers on this node, which is its leader, keeps a replica, or has records left from earlier. Steps that change the role or the files
- * run one after the other.
+ * The role of this node in one replicated stream. `CopiedStreams` routes the calls of other nodes to it, and calls
+ * `look` periodically, which compares the role with the directory and corrects it. See docs/internals/replication.md.
+ *
+ * - *waiting*: the node has records, but neither `#leader` nor `#session`. If the stream has no leader, it queries the
+ *   other nodes and may take over. If the stream has enough other replicas, it deletes its files.
+ * - *follower*: it stores the updates of `#session`.
+ * - *leader*: `#leader` serves the stream, until it is outranked or must hand over.
+ * - *ended*: the replica was stopped or deleted, and rejects further steps.
+ *
+ * Invariants:
+ * - *Steps*, which change the role or the files, run one at a time.
+ * - A leader has no session, and never truncates its log or gives up its files.
+ * - A follower rejects updates of earlier sessions, so a deposed leader gets no confirmation.
+ * - A follower's log is a prefix of the leader's before a session begins.
  */
 export class StreamReplica {
   readonly backgroundCheck: BackgroundCheck;
@@ -62,22 +80,34 @@ export class StreamReplica {
   readonly #onDeleted: () => void;
   #leader: ReplicatedLeader | undefined;
   #session: Session | undefined;
+  /** Buffers events while the leader hands the recording of topics over to this node. */
   #standby: Standby | undefined;
+  /** Tail of the queue of steps. It never rejects. */
   #steps: Promise<unknown> = Promise.resolve();
-  /** Until then this node does not take over while its partner is away. 0 while it has everything. */
+  /**
+   * Until this time, the node does not take over while another node of its last term is offline. 0 while it is a
+   * complete follower.
+   */
   #waitsUntilMs: number;
   #updatedAtMs = Number.NEGATIVE_INFINITY;
   /** When this node first saw that the stream has no leader. */
   #vacantSinceMs: number | undefined;
-  /** This node gave up being the leader, and has stored nothing since. The follower must not wait for it. */
+  /**
+   * True if this node failed as the leader because of its disk, and has stored nothing since. The other replicas must
+   * not wait for it.
+   */
   #hasDiskFailed = false;
-  /** The disk has not closed the log since then, and no step runs before it does. */
+  /**
+   * True while the log is being reopened after a disk failure. That may hang and block all steps, so `follow` rejects
+   * immediately.
+   */
   #isHanging = false;
-  /** See `Candidate.successor`. Set until the stream has a leader again. */
+  /** The node to which this one has handed the stream over. Set until the stream has a leader again. */
   #successor: string | undefined;
   #isLooking = false;
   #isEnded = false;
   #isRemoved = false;
+  /** The last logged reason why the stream has no leader, so that it is not logged again. */
   #lastFault = '';
 
   constructor(row: HeldRow, parts: CopyParts, removed: RemovedStreams, onDeleted: () => void) {
@@ -100,7 +130,10 @@ export class StreamReplica {
     return this.#leader;
   }
 
-  /** True while a graceful shutdown of this node would make receipts wait for a new follower that another node can still get. */
+  /**
+   * True while a graceful shutdown of this node would make receipts wait for a new follower, and another node could
+   * still become one beforehand.
+   */
   get isNeeded(): boolean {
     return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableCopy(this.row, this.#parts);
   }
@@ -115,12 +148,14 @@ export class StreamReplica {
       : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.copyNames, ...history };
   }
 
-  /** See `CopyPeer.read`. It is no step, because a step of this node may be waiting for the one that asks. */
+  /**
+   * Serves `CopyPeer.read`. It bypasses the queue of steps, because a step of this node may be waiting for the caller.
+   */
   read(range: SequenceRange): Promise<HeldRecords> {
     return this.#held.read(range);
   }
 
-  /** See `CopyPeer.check`. */
+  /** Serves `CopyPeer.check`. */
   check(range: SequenceRange): Promise<CheckedRange> {
     return this.#held.repairs.check(range, 8 * updateBytes);
   }
@@ -132,7 +167,8 @@ export class StreamReplica {
       try {
         await this.#takeOver();
       } catch (error) {
-        // The registry may have entered this node although its answer was lost. Then the next look goes on.
+        // The registry may have recorded this node although its response was lost. Keep the replica in that case, so
+        // that the next `look` continues.
         const isUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
         if (!isUnknown && this.row.terms.length === 0) await this.#delete();
         throw error;
@@ -140,20 +176,20 @@ export class StreamReplica {
     });
   }
 
-  /** Makes this node the leader of a stream that it had without followers. `replace` stores the row. */
+  /** Makes this node the leader of a stream that it has hosted without replication so far. `replace` stores the row. */
   adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
-    // No step may open the log before that.
+    // Queue this outside `#step`, because the log must not be opened before the row is replaced.
     const replaced = this.#steps.then(() => replace(this.#held));
     this.#steps = replaced.catch(() => void (this.#isEnded = true));
     const hosted = this.#step(() => this.#takeOver()).catch((error: unknown) => {
-      // The next look goes on.
+      // The next `look` retries the takeover.
       if (!this.#isEnded && this.#leader === undefined) this.#parts.directory.withdraw(this.row.stream);
       throw error;
     });
     return Promise.all([replaced, hosted]).then(() => undefined);
   }
 
-  /** Compares the role of this node with what the cluster says. Never rejects: the next look retries. */
+  /** Compares the role of this node with the directory, and corrects it. Never rejects: the next call retries. */
   async look(): Promise<void> {
     this.#leader?.tick();
     const isSettled = this.#isSettled();
@@ -169,7 +205,7 @@ export class StreamReplica {
     this.#isLooking = false;
   }
 
-  /** See `CopyPeer.open`. */
+  /** Serves `CopyPeer.open`: aligns the log with the leader's, and begins a session. */
   follow({ home: leader, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
@@ -181,7 +217,7 @@ export class StreamReplica {
       const found = this.#strict?.readAhead();
       if (this.#held.lacksFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
       if (!(await this.#held.follow(facts, format))) {
-        // Both halves of a partition defined the stream. The leader has all records of this one now.
+        // Both sides of a partition defined the stream. The leader now has all records of this one.
         await this.#delete();
         throw this.#refusal();
       }
@@ -193,7 +229,7 @@ export class StreamReplica {
     });
   }
 
-  /** See `CopyPeer.update`. */
+  /** Serves `CopyPeer.update`. */
   update(update: CopyUpdate): Promise<void> {
     return this.#step(async () => {
       const session = this.#session;
@@ -209,12 +245,12 @@ export class StreamReplica {
     });
   }
 
-  /** See `CopyPeer.tryDisk`. */
+  /** Serves `CopyPeer.tryDisk`. */
   tryDisk(needsSpace: boolean): Promise<void> {
     return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
   }
 
-  /** See `CopyPeer.standBy`. */
+  /** Serves `CopyPeer.standBy`. */
   async standBy(request: StandbyRequest): Promise<void> {
     const { topics } = this.row.definition;
     if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
@@ -224,30 +260,39 @@ export class StreamReplica {
     await this.#standby.ready();
   }
 
-  /** See `CopyPeer.endRecording`. */
+  /** Serves `CopyPeer.endRecording`. */
   async endRecording(end: RecordingEnd): Promise<void> {
     if (this.#standby?.isEnded !== false) throw this.#refusal();
     await this.#standby.complete(end);
   }
 
-  /** Opens the stream with another definition. The others do not see the leader leave, so nobody takes over. */
+  /**
+   * Reopens the stream with a new definition. The leader keeps its claim in the directory meanwhile, so nobody takes
+   * over.
+   */
   redefine(definition: StreamDefinition): Promise<void> {
     return this.#step(() => this.#redefine(definition));
   }
 
-  /** True for a stream without a leader, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
+  /**
+   * True if the stream has no leader and cannot get one here: the local disk is too full for a takeover, or the stream
+   * is strict and unknown to the registry.
+   */
   async isOrphan(): Promise<boolean> {
     const isStuck =
       (await isDiskFull(this.#parts.readHeadroom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
     return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
   }
 
-  /** Deletes the stream here. Without the `note` of another node, also in the registry. It opens no log, because the disk may refuse that. */
+  /**
+   * Deletes the stream on this node. Without a `note` from another node, also deletes its registry entry. It does not
+   * open the log, because the disk may refuse that.
+   */
   remove(note?: RemovalNote): Promise<void> {
     return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(note)));
   }
 
-  /** See `CopyPeer.dropLate`. Resolves with false if the stream goes on. */
+  /** Serves `CopyPeer.dropLate`. Resolves with false if the stream continues. */
   removeLate({ id, ...note }: Removal): Promise<boolean> {
     return this.#step(async () => {
       if (id !== this.row.id) throw this.#refusal();
@@ -257,7 +302,7 @@ export class StreamReplica {
     });
   }
 
-  /** Deletes a removed stream here. No other step may be running. */
+  /** Deletes a removed stream on this node. No other step may be running. */
   discard(note?: RemovalNote): Promise<void> {
     this.#isEnded = this.#isRemoved = true;
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
@@ -266,7 +311,9 @@ export class StreamReplica {
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
-  /** The follower takes over at once. */
+  /**
+   * Shuts down gracefully. A leader hands over its recording and drains, so that a follower can take over immediately.
+   */
   async stop(): Promise<void> {
     const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
     await this.#leader?.handOverRecording();
@@ -292,7 +339,7 @@ export class StreamReplica {
 
   #inTurn<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#steps.then(run);
-    // The caller gets the error.
+    // Keep the queue alive. The caller gets the error from `result`.
     this.#steps = result.catch(() => undefined);
     return result;
   }
@@ -303,7 +350,7 @@ export class StreamReplica {
     const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
     const { row } = this;
     const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
-    // A registry that does not answer leaves the stream as it is.
+    // Use the registry first, so that the stream stays unchanged if it is unreachable.
     if (isStrict && !wasStrict) await this.#entry.listAlone(row);
     else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
     await leader.drain(error);
@@ -320,6 +367,7 @@ export class StreamReplica {
     if (wasStrict && !isStrict) await this.#entry.delete(row.id);
   }
 
+  /** True if the role of this node matches the directory, so that `look` has nothing to do. */
   #isSettled(): boolean {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
@@ -353,7 +401,10 @@ export class StreamReplica {
     if (status !== undefined) await this.#giveUpFiles(place.home, status);
   }
 
-  /** For a node that has lost files or is not needed. It may have records that the replicas cannot read, so these check them first. */
+  /**
+   * Discards the local files of a node that has lost some or is no longer needed. It may have records that the current
+   * replicas cannot read, so those are checked first.
+   */
   async #giveUpFiles(leader: string, status: LeaderStatus): Promise<void> {
     invariant(this.#leader === undefined, 'that a leader keeps its files');
     const term = status.terms.at(-1)?.id;
@@ -366,7 +417,7 @@ export class StreamReplica {
     }
   }
 
-  /** Takes over if this node is the right one. The `silent` leader is not asked. */
+  /** Runs the election, and takes over if this node wins. The unresponsive leader `silent` is not queried. */
   async #succeed(isOlder: boolean, silent?: string): Promise<void> {
     const { clock } = this.#parts;
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
@@ -381,18 +432,25 @@ export class StreamReplica {
     try {
       await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
     } catch (error) {
-      // The others must not wait for this one. After a restart they go on as if it were away, which needs two of them.
+      // Report a failed disk, so that the others do not wait for this node. After a restart they continue as if it were
+      // offline, which needs two of them.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();
       throw error;
     }
   }
 
-  /** True if that leader has missed that the stream became strict. It must give way, so that records keep their sequences. */
+  /**
+   * True if the announced leader has missed that the stream became strict. That leader must step down, so that records
+   * keep their sequences.
+   */
   async #outranks({ definition }: StreamPlace): Promise<boolean> {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
-  /** A replica with space takes over within its time to wait. If none does, only deleting gives the stream a leader again. */
+  /**
+   * Decides whether a nearly full disk may drop records. Without a leader, a replica with free space takes over within
+   * `partnerWaitMs`. If none does, only dropping records gives the stream a leader again.
+   */
   #mayDrop(isFull: boolean): boolean {
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
     return this.#leader?.space.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
@@ -469,7 +527,10 @@ export class StreamReplica {
     if (leader !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
 
-  /** Makes the log here a beginning of the leader's log. Resolves with `undefined` if that node is not the leader, if its stream was removed, or if the files here were deleted. */
+  /**
+   * Truncates the local log to a prefix of the leader's log. Resolves with `undefined` if that node is not the leader,
+   * if its stream was removed, or if the local files were deleted.
+   */
   async #align(leader: string, found?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
     const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
@@ -501,12 +562,13 @@ export class StreamReplica {
   async #remove(note?: RemovalNote): Promise<void> {
     this.#checkOpen();
     const isFirst = note === undefined;
-    // A full replica enters itself in the registry, and then fails to take over.
+    // `hasEntered` covers a replica with a full disk, which registers itself in the registry and then fails to take
+    // over.
     if (isFirst || this.#entry.hasEntered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
     await this.discard(note);
   }
 
-  /** Gives up the replica here, while the stream goes on. */
+  /** Deletes the local replica. The stream continues on other nodes. */
   async #delete(): Promise<void> {
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     await this.#held.delete();

@@ -9,7 +9,7 @@ import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
 import type { OtherReplicas } from './other-replicas.js';
 
-/** What the registry says about a strict stream; see docs/reference/formats.md. */
+/** The registry entry of a strict stream; see docs/reference/formats.md. */
 interface Entry {
   readonly format: 1;
   readonly id: string;
@@ -17,17 +17,23 @@ interface Entry {
   readonly home: string;
   /** The id of the term with which the leader took over. */
   readonly term: string;
-  /** The in-sync replicas, which have every confirmed record. */
+  /** The ids of the in-sync replicas, which have every confirmed record. */
   readonly holders: readonly string[];
-  /** The node of each replica. Earlier releases leave it out. */
+  /** The node of each replica id. Earlier releases omit it. */
   readonly nodes?: Readonly<Record<string, string>> | undefined;
   /** The `HeldStream.run` in which each replica was listed. A leader of an earlier release drops them when it takes over. */
   readonly runs?: Readonly<Record<string, string>> | undefined;
-  /** The leader has not listed its followers yet, so it has given no receipt. */
+  /** Set while the leader has not listed its followers yet, and so has issued no receipt. */
   readonly isIdle?: true | undefined;
-  /** A leader has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
+  /**
+   * Set once a leader has seen `largeClusterNodes` nodes. It is stored because a starting node cannot know how many are
+   * offline.
+   */
   readonly isLargeCluster?: true | undefined;
-  /** Is added to the revision to give the number of a term, because the revisions of a new registry begin at 1 again. */
+  /**
+   * Offset that is added to the revision to give a term number, because the revisions of a new registry start at 1
+   * again.
+   */
   readonly base?: number;
 }
 
@@ -37,7 +43,10 @@ export interface FoundEntry {
   readonly revision: number;
 }
 
-/** How long a new leader goes by the entry that it has written. In a new registry, another entry could have the same revision. */
+/**
+ * How long a new leader uses the entry that it has written without reading it again. In a new registry, another entry
+ * could have the same revision.
+ */
 const enteredMs = 1000;
 
 /** A replica with the name of its node. */
@@ -47,45 +56,59 @@ interface NamedReplica {
   readonly run?: string;
 }
 
-/** What a node knows when it takes over from another leader. */
+/** The inputs of the decision whether this node may take over from another leader. */
 export interface Succession {
   readonly others: OtherReplicas;
-  /** The present leader has a younger stream of the same name. */
+  /** True if the current leader has a younger stream of the same name. */
   readonly isOlder: boolean;
-  /** What this node has. */
+  /** The terms and the end of this node's log. */
   readonly history: TermHistory;
-  /** It has had every confirmed record at some time since its start. So its disk is neither restored nor cut short. */
+  /**
+   * True if this replica has had every confirmed record at some time since its start. Its disk is then neither restored
+   * nor truncated.
+   */
   readonly isProven: boolean;
-  /** See `HeldStream.stoppedRun`. */
+  /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
   readonly stoppedRun: string | undefined;
-  /** It still lets a replica go first that is only as good. */
+  /** True while this node still defers to a higher-ranked replica that has no more records than itself. */
   readonly isPatient: boolean;
-  /** It still lets a replica begin that has entered itself as the leader. */
+  /** True while this node still waits for a replica that has registered itself as the leader to start. */
   readonly awaitsEntered: boolean;
-  /** See `StrictEntry.readAhead`. The write fails if the entry has changed since. */
+  /** The entry from `StrictEntry.readAhead`. The write fails if the entry has changed since. */
   readonly found: Promise<FoundEntry> | undefined;
 }
 
-/** How a node was entered as the leader. */
+/** The result of registering a node as the leader of a strict stream. */
 export interface Admission {
-  /** The number of its term. */
+  /** The number of the new leader's term. */
   readonly number: number;
-  /** It continues without nodes that may have more confirmed records. */
+  /** True if the leader continues without nodes that may have more confirmed records. */
   readonly isDoubtful: boolean;
 }
 
 /**
- * Keeps a strict stream from having two histories. A receipt needs all listed replicas, only a listed replica takes over, and the list changes only
- * by compare-and-set. So no clock is involved.
+ * The registry entry of one strict stream, which keeps the stream from having two histories. The entry names the leader
+ * and lists the in-sync replicas. A candidate calls `takeOver`, a leader calls `list` when its followers change, and a
+ * follower calls `checkLeader` before it follows.
+ *
+ * Safety needs no clock:
+ * - A receipt needs all listed replicas.
+ * - Only a listed replica takes over.
+ * - The entry changes only by compare-and-set.
+ *
+ * Most of the code handles the cases in which the list is not enough. A listed replica may have been restored from a
+ * backup, so one that is not *proven* (see `Succession.isProven`) needs the responses of others. A new registry has no
+ * entry, so the nodes that may have records must respond. A candidate that has to wait raises a warning with advice. An
+ * operator can end the wait by declaring nodes lost, which makes the new term doubtful.
  */
 export class StrictEntry {
   readonly #parts: CopyParts;
   readonly #stream: string;
   readonly #path: string;
   #clearConcern: (() => void) | undefined;
-  /** The other replicas that the warning knows of. */
+  /** The ids of the other replicas at the time when the warning was raised. */
   #reportedIds = '';
-  /** What `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
+  /** The entry that `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
   #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
 
   constructor(stream: string, parts: CopyParts) {
@@ -99,7 +122,10 @@ export class StrictEntry {
     return this.#entered !== undefined;
   }
 
-  /** Enters this node as the leader. Resolves with `undefined` if another replica goes first, and rejects if this one may lack confirmed records. */
+  /**
+   * Registers this node as the leader. Resolves with `undefined` if it must defer to another replica, and rejects if it
+   * may be missing confirmed records.
+   */
   async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
     const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
@@ -124,18 +150,24 @@ export class StrictEntry {
     return { number: Math.max(base + written, last + 1), isDoubtful };
   }
 
-  /** Reads the entry while the caller asks other nodes, because writers wait for both. Only a caller that awaits the result gets its error. */
+  /**
+   * Starts reading the entry, so that this overlaps with the queries to other nodes. Writers wait for both. Only a
+   * caller that awaits the result gets its error.
+   */
   readAhead(): Promise<FoundEntry> {
     const found = this.#read();
     found.catch(() => undefined);
     return found;
   }
 
-  /** Lists only this replica, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
+  /**
+   * Lists only this replica, for a stream that becomes strict or stops being strict. Rejects with `conflict` if the
+   * registry names another history.
+   */
   async listAlone({ id, holder: replica, terms }: HeldRow): Promise<void> {
     const { self } = this.#parts;
     const { entry, revision } = await this.#read();
-    // An entry without a term has given no receipt: its leader has failed in the middle of such a change.
+    // An entry without a term has issued no receipt: its leader failed in the middle of such a change.
     const isKnown = (term: Term): boolean =>
       entry?.term === '' ? replicasOfTerm(term).includes(entry.home) : term.id === entry?.term;
     if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
@@ -153,17 +185,22 @@ export class StrictEntry {
     return entry?.id === id && entry.holders.includes(replica);
   }
 
-  /** The stream has a leader again, or it has ended on this node. */
+  /**
+   * Clears the warning about the missing leader. Called when the stream has a leader again, or has ended on this node.
+   */
   clearConcern(): void {
     this.#clearConcern?.();
   }
 
-  /** Withdraws advice that was given before these replicas had answered, because it may give up their records. */
+  /**
+   * Clears the warning if other replicas have responded since it was raised, because its advice could discard their
+   * records.
+   */
   review({ ids }: OtherReplicas): void {
     if (ids.join() !== this.#reportedIds) this.clearConcern();
   }
 
-  /** Tells the operator that records of this node have got new sequences, which a strict stream otherwise rules out. */
+  /** Warns the operator that records of this node got new sequences, which a strict stream otherwise rules out. */
   reportMoved(leader: string, { first, next }: SequenceRange): void {
     const { concerns, self } = this.#parts;
     concerns.raise({
@@ -179,7 +216,7 @@ export class StrictEntry {
     return (await this.#read()).entry?.id !== id;
   }
 
-  /** Replaces the list. Returns false if another node has taken over. */
+  /** Replaces the list of in-sync replicas. Returns false if another node has taken over. */
   async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
     const entered = this.#entered;
     this.#entered = undefined;
@@ -202,7 +239,7 @@ export class StrictEntry {
     return entry?.term !== term;
   }
 
-  /** Notes that the cluster has grown since the last list. Returns false if `isReplaced` is true. */
+  /** Updates `isLargeCluster` if the cluster has grown since the last write. Returns false if `isReplaced` is true. */
   async refresh(term: string): Promise<boolean> {
     const { entry, revision } = await this.#read();
     if (entry?.term !== term) return false;
@@ -211,14 +248,14 @@ export class StrictEntry {
     return true;
   }
 
-  /** Rejects unless a node with this history is the leader. */
+  /** Rejects unless the registry names `leader`, with one of these terms. */
   async checkLeader(leader: string, terms: readonly Term[], found = this.#read()): Promise<void> {
     const { entry } = await found;
     if (entry?.home === leader && terms.some(({ id }) => id === entry.term)) return;
     throw new ClusterError('conflict', `node ${leader} is not the leader of strict stream ${this.#stream} any more`);
   }
 
-  /** Gives the stream another id. Resolves with false if the registry knows it by neither. */
+  /** Changes the id of the stream. Resolves with false if the registry has neither the old nor the new id. */
   async rename(id: string, newId: string): Promise<boolean> {
     const { entry, revision } = await this.#read();
     if (entry?.id === id) await this.#write({ ...entry, id: newId }, revision);
@@ -234,15 +271,21 @@ export class StrictEntry {
     return mustYield(row, entry, succession) || this.#isBeginning(row, entry, succession);
   }
 
-  /** True while another replica that has entered itself still has time to begin. Busy nodes would otherwise depose each other again and again. */
+  /**
+   * True while another replica that has registered itself as the leader still has time to start. Busy nodes would
+   * otherwise depose each other repeatedly.
+   */
   #isBeginning({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
     if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
-    // It does not answer while it opens its log.
+    // The new leader does not respond while it opens its log.
     if (!others.answered.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
     return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
   }
 
-  /** Throws if this node may lack confirmed records, unless only nodes that are declared lost can have them. Returns those. */
+  /**
+   * Throws if this node may be missing confirmed records, unless only nodes that are declared lost can have them.
+   * Returns those nodes.
+   */
   async #checkRecords(row: HeldRow, entry: Entry | undefined, succession?: Succession): Promise<readonly string[]> {
     if (entry === undefined && row.terms.length === 0) return [];
     if (succession === undefined) return this.#checkUnasked(row, entry);
@@ -259,9 +302,12 @@ export class StrictEntry {
   }
 
   /**
-   * The nodes that a new registry waits for. One that answers without its replica has lost its disk, and may have gone on with a node that is away.
-   * So it is passed over only by two replicas of the same term, or by any two if the options name exactly as many nodes as are here. Fewer seeds say
-   * nothing about who is away. A living member that has not shown its disk is awaited too, because the terms here may be too old to name it.
+   * Returns the nodes to wait for when the registry is new and has no entry.
+   *
+   * A node that responds without its replica has lost its disk, and may have continued the stream with a node that is
+   * now offline. It is therefore skipped only if two replicas of the same term are present, or any two if the options
+   * name exactly as many nodes as are online. Fewer seeds say nothing about who is offline. A live member that has not
+   * reported its records is awaited too, because the local terms may be too old to name it.
    */
   #findAway({ hasPartner, ids, missing, working, heard }: OtherReplicas): readonly string[] {
     const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
@@ -270,7 +316,7 @@ export class StrictEntry {
     return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unheard])];
   }
 
-  /** Like `checkRecords`, for a node that is the leader already or defines the stream. */
+  /** Like `#checkRecords`, without an election: for a node that already is the leader or defines the stream. */
   async #checkUnasked({ holder: replica, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
     if (entry.holders.includes(replica)) return [];
@@ -283,9 +329,12 @@ export class StrictEntry {
   }
 
   /**
-   * The nodes that this one waits for. A disk does not show that it was restored, so a listed replica that has just started needs a second one.
-   * If that one has just started too, and the cluster must survive two failures, both may be restored. Then they need the third one.
-   * The list counts and not the terms of this node, because damage or a restore may have taken the newest of them.
+   * Returns the nodes to wait for when the registry has an entry.
+   *
+   * A disk does not show that it was restored, so a listed replica that has just started needs a second one. If that
+   * one has just started too, and the cluster must survive two failures, both may be restored and need the third. The
+   * registry's list decides and not the local terms, because corruption or a restore may have destroyed the newest
+   * terms.
    */
   #findAwaited(
     { holder: replica }: HeldRow,
@@ -298,12 +347,12 @@ export class StrictEntry {
     if (!entry.holders.includes(replica)) return nodes;
     const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
     if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
-    // A node that answers without its replica has lost its disk.
+    // A node that responds without its replica has lost its disk, so it is not awaited.
     const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
     const shown = listed.filter((id) => others.ids.includes(id));
     if (shown.length === 0) return unseen;
     if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
-    // A failing disk is one of the two failures, so one of the other replicas is whole.
+    // A failing disk is one of the two tolerated failures, so one of the other replicas is intact.
     return unseen.filter((node) => !others.answered.includes(node));
   }
 
@@ -312,7 +361,10 @@ export class StrictEntry {
     return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
   }
 
-  /** Nobody is told to give up a node that runs, or to make this replica the leader while a running node may have more. */
+  /**
+   * Raises the warning that the stream waits for nodes, and returns the error. The advice never suggests declaring a
+   * running node lost, or making this replica the leader while a running node may have more records.
+   */
   #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[], others: OtherReplicas): ClusterError {
     const { self, concerns, storingMembers } = this.#parts;
     if (awaited.length === 0) {
@@ -353,7 +405,7 @@ export class StrictEntry {
     });
   }
 
-  /** Returns true if a node that is away may have more confirmed records. */
+  /** Raises a warning and returns true if an offline node may have more confirmed records. */
   #reportDoubts(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
     if (lost.length > 0) {
       this.#reportGivenUp(lost, succession);
@@ -401,7 +453,7 @@ export async function areReplicasLost(registry: CopyParts['registry'], stream: s
   return isEntry(entry) && isAllLost(registry, entry);
 }
 
-/** A node that the registry lists for a stream, and that is not declared lost. */
+/** Returns a node that the registry lists for a stream, and that is not declared lost. */
 export async function findListedNode(registry: CopyParts['registry'], stream: string): Promise<string | undefined> {
   const found = await registry.get(pathOf(stream));
   const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
@@ -426,8 +478,8 @@ function pathOf(stream: string): string {
 }
 
 /**
- * A replica is also proven if its disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
- * every confirmed record. A restored one names no run or an earlier one.
+ * Marks a replica as proven if its disk is as it was at the end of the run that the registry lists. Every receipt under
+ * that list needed that run, so the disk has every confirmed record. A restored disk names no run or an earlier one.
  */
 function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
   const { stoppedRun } = succession;
@@ -435,7 +487,10 @@ function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, suc
   return isWhole ? { ...succession, isProven: true } : succession;
 }
 
-/** True if another replica should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
+/**
+ * True if another replica should take over. If that one has no more records than this one, the wait is limited, because
+ * it may be unable to reach the registry.
+ */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
   if (entry?.id !== id) return entry === undefined && others.better.length > 0;
   const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
@@ -443,7 +498,10 @@ function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven
   return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
 }
 
-/** True if a better replica can take over. One that is not listed waits for a listed one, so that must not wait for it too. */
+/**
+ * True if a higher-ranked replica can take over. An unlisted replica waits for a listed one, so a listed one must not
+ * wait for it in turn.
+ */
 function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherReplicas): boolean {
   if (entry?.holders.includes(row.holder) !== true) return better.length > 0;
   return better.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));

@@ -1,4 +1,4 @@
-/** The tail of a replica is the records at its end that the leader does not have. */
+/** Handles the *tail* of a returning replica: the records at the end of its log that the leader does not have. */
 import { invariant } from '../../../base/assert.js';
 import { syncOf } from '../keeping.js';
 import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
@@ -8,14 +8,14 @@ import type { HeldRow, HeldStream } from './held-stream.js';
 import { isSameStream } from './other-replicas.js';
 import type { StrictEntry } from './strict-entry.js';
 
-/** What the log says about each kind of tail. */
+/** The log message for each kind of tail. */
 const tailTexts = {
   unconfirmed: 'records that never got a receipt were taken back',
   forked: 'a stream had two leaders; the records of this node were added with new sequences',
   lost: 'the disk of the leader of a stream had lost records; they were added again from this replica',
 } as const;
 
-/** Says why the leader lacks the records of this node from `fork` on. */
+/** Determines why the leader does not have this node's records from `fork` on. */
 function judgeTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: number): keyof typeof tailTexts {
   if (!isSameStream(row, leader)) return 'forked';
   if (hasLeaderLostTail(own, leader)) return 'lost';
@@ -24,28 +24,33 @@ function judgeTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: num
   return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
 }
 
-/** Where a tail goes. */
+/** The leader (`home`) that receives a tail, and the point at which the logs fork. */
 interface Handover {
   readonly home: string;
   readonly status: LeaderStatus;
   readonly fork: number;
   readonly own: Candidate;
   readonly strict: StrictEntry | undefined;
-  /** Throws when this node must not go on. */
+  /** Throws if this replica has ended and must not continue. */
   readonly check: () => void;
 }
 
-/** Cuts the tail off, after the leader has what may have got a receipt. Resolves with false if the whole replica must be deleted instead. */
+/**
+ * Truncates the tail, after submitting it to the leader if it may have been acknowledged. Resolves with false if the
+ * whole replica must be deleted instead.
+ */
 export async function giveUpTail(held: HeldStream, handover: Handover, parts: CopyParts): Promise<boolean> {
   const { home: leader, status, fork, own, strict } = handover;
   const tail = judgeTail(held.row, own, status, fork);
-  // Without `strict` both sides of a partition give receipts, so the leader must have such a tail before it is cut.
+  // Without `strict`, both sides of a partition issue receipts, so the leader must have such a tail before it is
+  // truncated.
   if (tail === 'unconfirmed') {
     invariant(fork >= findConfirmedEnd(own, held.row.confirmed), 'that no confirmed record is taken back');
   } else await handIn(held, handover, parts);
-  // A record that is taken back may have replaced an older one of its topic. Only a new replica brings that back.
+  // A rolled-back record may have replaced an older one of its topic. Only a new replica restores that one.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
-    // The registry may still list this replica. After a crash, a part of its files must not count as the whole stream.
+    // Change the replica id first, because the registry may still list it. After a crash, partly deleted files must not
+    // count as the whole stream.
     await held.save({ holder: parts.newId() });
     return false;
   }
@@ -56,7 +61,7 @@ export async function giveUpTail(held: HeldStream, handover: Handover, parts: Co
   return true;
 }
 
-/** Gives the tail to the leader, which appends the records that it lacks. */
+/** Sends the tail to the leader, which appends the records that it is missing. */
 async function handIn(held: HeldStream, handover: Handover, { store, peer }: CopyParts): Promise<void> {
   const { log, row, repairs } = held;
   const { home: leader, status, fork, check } = handover;

@@ -3,14 +3,19 @@ import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Log } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 
-/** The records that one opening of a log has appended. They end where the next life begins. */
+/**
+ * A generation of a log: the records that were appended during one opening. It ends where the next generation begins.
+ */
 export interface Life {
-  /** Random, so that two copies of one disk go on with different ones. The records of an earlier release have the id of the log. */
+  /**
+   * Random, so that two copies of one disk continue with different generations. Records of an earlier release have the
+   * id of the log.
+   */
   readonly id: string;
   readonly first: number;
 }
 
-/** What is stored of the lives of a stream. */
+/** The stored row with the generations (`lives`) of a stream. */
 interface StoredLives {
   readonly log: string;
   readonly lives: readonly Life[];
@@ -19,19 +24,23 @@ interface StoredLives {
 type LivesState = Pick<StateStore, 'table' | 'stored'>;
 
 interface LivesParts {
-  /** Makes ids of 32 random hexadecimal digits. */
+  /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
   readonly logger: Logger;
 }
 
-/** No consumer has this name. */
+/** Key of the row with the generations. No consumer can have this name. */
 const livesKey = '$lives';
-/** The oldest life that is kept takes the records of those before it. A stream that is further behind gets some of them twice. */
+/**
+ * Maximum number of stored generations. The oldest retained one absorbs the records of those before it, so a collecting
+ * stream that is further behind gets some of them twice.
+ */
 const livesMax = 1000;
 
 /**
- * The lives of a stream's log. A restored or copied disk gives a sequence to a second record, so streams that collect this one know a record by its
- * life and its sequence. The life of this opening is stored with its first record, so that a stream opens on a full disk too.
+ * The generations of a stream's log. A restored or copied disk reuses sequences for new records, so streams that
+ * collect this one identify a record by its generation and its sequence. The current generation is stored only with its
+ * first record, so that a stream can open on a full disk.
  */
 export class LogLives {
   readonly #stream: string;
@@ -43,7 +52,7 @@ export class LogLives {
   #id: string | undefined;
   #stage: 'new' | 'written' | 'stored' = 'new';
 
-  /** Make it before anything is appended to the log. */
+  /** Create it before anything is appended to the log. */
   constructor(stream: string, log: Log, state: LivesState, parts: LivesParts) {
     this.#stream = stream;
     this.#log = log;
@@ -52,17 +61,19 @@ export class LogLives {
     this.first = log.next;
   }
 
-  /** The id of this opening. */
+  /** The id of the current generation. */
   get id(): string {
     return (this.#id ??= this.#parts.newId());
   }
 
-  /** True while this life has begun, and a power failure could take that back. */
+  /** True while the current generation is written but not yet durable. */
   get isPending(): boolean {
     return this.#stage === 'written';
   }
 
-  /** Comes before each record. Throws like `StateTable.put`. */
+  /**
+   * Writes the current generation, if that has not been done. Call it before each append. Throws like `StateTable.put`.
+   */
   begin(): void {
     if (this.#stage !== 'new') return;
     const stored: StoredLives = { log: this.#log.id, lives: this.list() };
@@ -70,14 +81,20 @@ export class LogLives {
     this.#stage = 'written';
   }
 
-  /** Resolves when what `begin` has written survives a power failure. No record of this life may be confirmed or passed on before. */
+  /**
+   * Resolves when the row that `begin` has written is durable. No record of this generation may be confirmed or
+   * forwarded before.
+   */
   async stored(): Promise<void> {
     if (!this.isPending) return;
     await this.#state.stored();
     this.#repeat();
   }
 
-  /** All lives, oldest first. The last is that of this opening. Others without a record are left out: they had none, or the log has lost them. */
+  /**
+   * All generations, oldest first, ending with the current one. Earlier ones that start at or after `first` are
+   * omitted: they had no records, or the log has lost them.
+   */
   list(): readonly Life[] {
     const earlier = this.#read().filter(({ first }) => first < this.first);
     return [...earlier, { id: this.id, first: this.first }].slice(-livesMax);
@@ -87,7 +104,10 @@ export class LogLives {
     return `positions/${this.#stream}`;
   }
 
-  /** Writes the row into a later batch of the state too. If damage took it, other streams would collect the records again. */
+  /**
+   * Writes the row a second time, into a later batch of the state store. If corruption destroyed it, other streams
+   * would collect the records again.
+   */
   #repeat(): void {
     if (!this.isPending) return;
     this.#stage = 'stored';
@@ -107,7 +127,7 @@ export class LogLives {
   }
 }
 
-/** The lives of a log that keeps none, as those of an earlier release. */
+/** The generations of a log that stores none, such as one of an earlier release. */
 export function oneLife(log: string): readonly Life[] {
   return [{ id: log, first: 1 }];
 }

@@ -2,7 +2,10 @@ import { ClusterError } from '../../../base/errors.js';
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { GapBatch, LogBatch, RecordBatch } from '../../../io/storage/log.js';
 
-/** A part of a stream on its way to a reader. `next` is where the reader goes on; records before it that are not here were not asked for. */
+/**
+ * A part of a stream that is sent to a reader. `next` is where the reader continues. Records before it that are absent
+ * were filtered out.
+ */
 export interface Chunk {
   readonly batches: readonly LogBatch[];
   readonly next: number;
@@ -12,10 +15,10 @@ const kindRecords = 1;
 const kindGap = 2;
 const reasons = ['removed', 'damaged'] as const satisfies readonly GapBatch['reason'][];
 
-/** Bytes of batches that one chunk may have at most: a record of 16 MiB and its head. */
+/** Maximum bytes of one batch in a chunk: a record of 16 MiB plus its head. */
 const bodyBytesMax = 17 * 1024 * 1024;
 
-/** Writes a chunk as nodes send it to each other. */
+/** Encodes a chunk for sending to another node. */
 export function chunkToBytes({ batches, next }: Chunk): Uint8Array {
   const bodies = batches.reduce((sum, batch) => sum + (batch.kind === 'records' ? batch.body.length : 0), 0);
   const writer = new ByteWriter(bodies + 32 * (batches.length + 1));
@@ -36,14 +39,14 @@ export function chunkToBytes({ batches, next }: Chunk): Uint8Array {
   return writer.view();
 }
 
-/** Reads a chunk. Throws `protocol` for bytes that are not one, or that have more than `batchesMax`. */
+/** Decodes a chunk. Throws `protocol` if it is malformed or has more than `batchesMax` batches. */
 export function readChunk(bytes: Uint8Array, batchesMax = Infinity): Chunk {
   const chunk = bytesToChunk(bytes, batchesMax);
   if (chunk === undefined) throw new ClusterError('protocol', 'the other side sent a malformed part of a stream');
   return chunk;
 }
 
-/** Reads a chunk; `undefined` when the bytes are not one. Bodies are parts of `bytes`. */
+/** Decodes a chunk, or returns `undefined` if it is malformed. The batch bodies are views of `bytes`. */
 export function bytesToChunk(bytes: Uint8Array, batchesMax = Infinity): Chunk | undefined {
   const reader = new ByteReader(bytes);
   const next = reader.varint();

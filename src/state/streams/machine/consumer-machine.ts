@@ -13,13 +13,16 @@ export interface ConsumerRules {
   readonly inFlightMax: number;
 }
 
-/** What the machine has the driver do. */
+/** The actions that the machine requests from its driver. */
 export interface ConsumerEffects {
   /** Sends an event to a member. */
   deliver(member: number, sequence: number, attempt: number): void;
-  /** Stores an event in the dead-letter stream, and then calls `done`. Programs compare the `reason`, so its texts MUST stay. */
+  /**
+   * Stores an event in the dead-letter stream, and then calls `done`. Programs compare `reason`, so its strings MUST
+   * NOT change.
+   */
   bury(sequence: number, attempt: number, reason: string, hasCrashed: boolean): void;
-  /** The event is finished: its bytes are not needed any more. */
+  /** Releases the bytes of a finished event. */
   forget(sequence: number): void;
 }
 
@@ -29,70 +32,79 @@ export interface OpenWork {
   readonly attempt: number;
 }
 
-/** What survives a restart. Events before `position` are finished, except those in `open`. */
+/** The state that survives a restart. Events before `position` are finished, except those in `open`. */
 export interface ConsumerState {
   readonly position: number;
   readonly open: readonly OpenWork[];
 }
 
-/** What is stored of an open event besides `OpenWork`. Most events need none. */
+/** Additional stored state of an open event. Most events need none. */
 export interface WorkNote extends OpenWork {
-  /** See `WorkItem.crashes`. */
+  /** How often a member was lost while it had the event; see `WorkItem.crashes`. */
   readonly crashes: number;
-  /** What is left of its pause. */
+  /** The remaining delay before the next delivery. */
   readonly restMs: number;
 }
 
-/** What a consumer finds when its leader opens it. */
+/** The stored context with which a leader opens a consumer. */
 export interface ConsumerPast {
   readonly now: number;
   readonly notes: readonly WorkNote[];
-  /** The end of the stream. Events before it may have been delivered without a trace. */
+  /** The end of the stream at the opening. Events before it may have been delivered without that being stored. */
   readonly end: number;
 }
 
 /**
- * Decides which member of a consumer gets which event, and when an event comes again.
+ * Decides which member of a consumer gets which event, and when an event is redelivered. It does no I/O:
+ * `ConsumerCoordinator` drives it. `WorkItem.state` lists the states of an event.
  *
- * The driver reads the stream and offers events in order, as many as `wanted` says. Events of one key are delivered one at a time, so they stay
- * in order over all members and all repetitions. An event that is not settled within `ackWaitMs`, and those of a member that left, are delivered
- * again. After `attemptsMax` deliveries an event goes to the dead-letter stream. A late acknowledgement of an earlier delivery counts.
+ * The driver reads the stream and offers events in order, at most `wanted` at a time. Events of one key are delivered
+ * one at a time, so they stay in order across members and redeliveries. An event is redelivered if it is not settled
+ * within `ackWaitMs`, or if its member leaves. After `attemptsMax` deliveries it goes to the dead-letter stream. A late
+ * acknowledgement of an earlier delivery counts.
  *
- * Any event of a member that is lost may have killed it. After the second crash, or before its last attempt, such an event is delivered alone: its
- * member has no other event. A crash sends an event to the dead-letter stream only if it was alone. The process of a member may run other
- * consumers too, so before the last attempt a member that takes turns says when the event is alone there.
+ * When a member is lost, any of its events may have crashed it. After a second crash, or for its last attempt, such an
+ * event is *isolated*: its member gets no other event. A crash sends an event to the dead-letter stream only if it was
+ * isolated. The member's process may run other consumers too, so before the last attempt a member that supports turns
+ * reports with `beginTurn` that nothing else runs there.
  */
 export class ConsumerMachine {
   delivered = 0;
   redelivered = 0;
   deadLettered = 0;
   #rules: ConsumerRules;
-  /** Every unfinished event. */
+  /** All unfinished events. */
   readonly #work = new WorkList();
   readonly #bySequence = new Map<number, WorkItem>();
   readonly #flights = new FlightList();
   readonly #rests = new RestHeap();
   #queue: BoundedQueue<WorkItem>;
-  /** Events that come again go before new ones. */
+  /** Events to redeliver. They take priority over new ones in `#queue`. */
   #again: BoundedQueue<WorkItem>;
-  /** The next event, while no member may take it. Nothing overtakes it, so that a member becomes idle. */
+  /**
+   * The next event, while no member is eligible for it. No other event overtakes it, so that a member eventually
+   * becomes idle.
+   */
   #blocked: WorkItem | undefined;
-  /** Members that have an event that must be alone. */
+  /** Members that have an isolated event. */
   readonly #isolated = new Set<number>();
-  /** See `expectTurns`. */
+  /** Members that support exclusive turns; see `expectTurns`. */
   readonly #localMembers = new Set<number>();
-  /** Notes of events that were not offered again yet. */
+  /** Stored notes of events that have not been offered again since the opening. */
   readonly #unoffered: Map<number, WorkNote>;
   readonly #openedAtMs: number;
   readonly #pastEnd: number;
-  /** Each start of the leader gets at least this far into the stream, or counts the attempt of the event that stops it. */
+  /**
+   * How many more events from before the opening get `isStoredFirst`. Each start of the leader thus either gets this
+   * far into the stream, or counts the attempt of the event that crashes it.
+   */
   #storedFirstLeft: number;
-  /** False while no event needs a note, which spares `notes` its walk. */
+  /** False while no event needs a note, which lets `notes` skip its scan. */
   #mayHaveNotes = false;
   /** The newest unfinished event of each key. */
   readonly #lastOfKey = new Map<string, WorkItem>();
   readonly #credits = new Map<number, number>();
-  /** Members with credit, in turn. */
+  /** Members with credit, in round-robin order. */
   #ready: number[] = [];
   #position: number;
 
@@ -107,12 +119,12 @@ export class ConsumerMachine {
     this.#again = new BoundedQueue(rules.inFlightMax * openFactor);
   }
 
-  /** Everything before it is finished. */
+  /** The lowest unfinished sequence. All events before it are finished. */
   get position(): number {
     return this.#work.first?.sequence ?? this.#position;
   }
 
-  /** Where the driver reads on. */
+  /** The sequence at which the driver continues reading. */
   get readPosition(): number {
     return this.#position;
   }
@@ -121,26 +133,26 @@ export class ConsumerMachine {
     return this.#flights.size;
   }
 
-  /** Unfinished events that were offered. */
+  /** Number of offered events that are not finished. */
   get open(): number {
     return this.#work.size;
   }
 
   /**
-   * Number of events that the driver may offer now. It is more than the members can take, so that events behind a busy key do not
-   * keep others waiting; and 0 without members.
+   * Number of events that the driver may offer now, or 0 without members. It exceeds what the members can take, so that
+   * events behind a busy key do not block others.
    */
   get wanted(): number {
     if (this.#credits.size === 0) return 0;
     return Math.max(0, this.#rules.inFlightMax * openFactor - this.#work.size);
   }
 
-  /** When `tick` is due; infinite when nothing waits for a time. */
+  /** When `tick` is due; infinite if no deadline is pending. */
   get nextMs(): number {
     return Math.min(this.#flights.first?.dueMs ?? Number.POSITIVE_INFINITY, this.#rests.nextMs);
   }
 
-  /** Events in flight keep their deadlines, and open events beyond a lower limit stay open. */
+  /** Replaces the rules. Events in flight keep their deadlines, and open events beyond a lower limit stay open. */
   setRules(rules: ConsumerRules): void {
     this.#rules = rules;
     const max = Math.max(this.#queue.max, rules.inFlightMax * openFactor);
@@ -148,7 +160,7 @@ export class ConsumerMachine {
     this.#again = copyQueue(this.#again, max);
   }
 
-  /** The state with which the consumer goes on if its leader ends now. */
+  /** The state from which the consumer would resume if its leader stopped now. */
   state(): ConsumerState {
     const open: OpenWork[] = [];
     for (let item = this.#work.first; item !== undefined; item = item.next) {
@@ -157,7 +169,10 @@ export class ConsumerMachine {
     return { position: this.#position, open };
   }
 
-  /** The notes that belong to `state`. Unless `isLast`, the leader may still crash, and an event that is stored first has that counted in advance. */
+  /**
+   * Returns the notes to store with `state`. Unless `isLast` is set, the leader may still crash, so a crash is counted
+   * in advance for each `isStoredFirst` event in flight.
+   */
   notes(now: number, isLast: boolean): readonly WorkNote[] {
     const notes: WorkNote[] = [];
     for (const note of this.#unoffered.values()) {
@@ -184,7 +199,7 @@ export class ConsumerMachine {
     return sequences;
   }
 
-  /** Takes the next event of the stream. Sequences grow with each call; those left out are finished. */
+  /** Adds the next event of the stream. Sequences must increase, and skipped ones count as finished. */
   offer(sequence: number, key: string, attempt = 0): void {
     const item = createWorkItem(sequence, key);
     item.attempt = attempt;
@@ -201,30 +216,33 @@ export class ConsumerMachine {
     else enqueue(this.#queue, item);
   }
 
-  /** Everything before `sequence` was read; what was not offered is finished. */
+  /** Advances the read position to `sequence`. Earlier events that were not offered count as finished. */
   skipTo(sequence: number): void {
     this.#position = Math.max(this.#position, sequence);
     for (const one of this.#unoffered.keys()) if (one < sequence) this.#unoffered.delete(one);
   }
 
-  /** A member is ready for more events. The first call makes it a member. */
+  /** Lets a member receive `count` more events. The first call registers the member. */
   addCredit(member: number, count: number): void {
     const credit = this.#credits.get(member) ?? 0;
     this.#credits.set(member, credit + count);
     if (credit === 0 && count > 0) this.#ready.push(member);
   }
 
-  /** This member calls `beginTurn` before its handler gets the last attempt of an event that must be alone. */
+  /** Registers that this member calls `beginTurn` before its handler gets the last attempt of an isolated event. */
   expectTurns(member: number): void {
     this.#localMembers.add(member);
   }
 
-  /** True from the delivery of such an event until `beginTurn`. */
+  /** True from the delivery of an isolated event's last attempt until `beginTurn`. */
   needsTurn(sequence: number): boolean {
     return this.#bySequence.get(sequence)?.needsTurn === true;
   }
 
-  /** No other event runs in the process of the member, so this delivery counts. Returns false if the member does not have the event any more. */
+  /**
+   * Reports that no other event runs in the member's process, so the delivery now counts as an attempt. Returns false
+   * if the member no longer has the event.
+   */
   beginTurn(sequence: number, member: number | undefined): boolean {
     const item = this.#bySequence.get(sequence);
     if (item?.needsTurn !== true || item.member !== member) return false;
@@ -232,7 +250,10 @@ export class ConsumerMachine {
     return true;
   }
 
-  /** A member is gone. What it had is delivered to others; the delivery counts, because the event may be what ended the member. */
+  /**
+   * Removes a member. Its events are redelivered to others. Their deliveries count as attempts, because one of them may
+   * have crashed the member.
+   */
   leave(now: number, member: number, out: ConsumerEffects): void {
     this.#ready = this.#ready.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
@@ -252,8 +273,8 @@ export class ConsumerMachine {
   }
 
   /**
-   * Hands out what members can take. The driver calls it after everything else that it did in a turn. If it returns true, the driver MUST store the
-   * state before it sends these events.
+   * Delivers as many events as the members can take. The driver calls it last in each turn of the event loop. If it
+   * returns true, the driver MUST store the state before it sends these events.
    */
   deliver(now: number, out: ConsumerEffects): boolean {
     let isStoredFirst = false;
@@ -261,7 +282,7 @@ export class ConsumerMachine {
       const item = this.#takeQueued();
       if (item === undefined) break;
       if (item.attempt >= this.#rules.attemptsMax) {
-        // Its way to the dead-letter stream was interrupted by a restart.
+        // A restart interrupted the write of this event to the dead-letter stream.
         this.#bury(item, 'it failed too often', out);
         continue;
       }
@@ -287,7 +308,7 @@ export class ConsumerMachine {
     return isStoredFirst;
   }
 
-  /** The event is finished, whichever delivery it was. Returns false for one that is finished already. */
+  /** Finishes an event, whichever delivery is acknowledged. Returns false if it was already finished. */
   done(sequence: number, out: ConsumerEffects): boolean {
     const item = this.#bySequence.get(sequence);
     if (item === undefined) return false;
@@ -295,7 +316,7 @@ export class ConsumerMachine {
     return true;
   }
 
-  /** Everything up to this sequence is finished, this one included; also what was not read yet. */
+  /** Finishes all events up to and including `sequence`, also those that were not read yet. */
   doneUpTo(sequence: number, out: ConsumerEffects): void {
     for (let item = this.#work.first; item !== undefined && item.sequence <= sequence; item = this.#work.first) {
       this.#finish(item, out);
@@ -303,7 +324,7 @@ export class ConsumerMachine {
     this.skipTo(sequence + 1);
   }
 
-  /** The member wants the event again after `delayMs`, or after the usual pause. */
+  /** Schedules a redelivery after `delayMs`, or after the default backoff. */
   later(now: number, sequence: number, delayMs: number | undefined, out: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
@@ -311,7 +332,10 @@ export class ConsumerMachine {
     this.#repeat(now, item, { delayMs, reason: 'its handler failed' }, out);
   }
 
-  /** A member that stops returns an event that no handler has seen. That delivery does not count, and the member gets no more. */
+  /**
+   * Takes back an event that no handler has seen from a stopping member. The delivery does not count, and the member
+   * gets no more events.
+   */
   giveBack(sequence: number, member: number | undefined): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying' || item.member !== member) return;
@@ -322,13 +346,13 @@ export class ConsumerMachine {
     this.#queueAgain(item);
   }
 
-  /** The member gives up. */
+  /** Sends an event to the dead-letter stream without further attempts. */
   never(sequence: number, reason: string, out: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
     if (item !== undefined && item.state !== 'burying') this.#bury(item, reason, out);
   }
 
-  /** The member needs more time. */
+  /** Restarts the `ackWaitMs` deadline of an event. */
   stillWorking(now: number, sequence: number): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
@@ -337,17 +361,20 @@ export class ConsumerMachine {
     this.#flights.append(item);
   }
 
-  /** Ends the waits whose time has come. */
+  /** Handles expired acknowledgement deadlines and retry delays. */
   tick(now: number, out: ConsumerEffects): void {
     for (let item = this.#flights.first; item !== undefined && item.dueMs <= now; item = this.#flights.first) {
-      // Its member has survived it, and may be a program that acknowledges only full batches.
+      // The member has survived the isolated event. It may be a program that acknowledges only full batches.
       if (this.#isolated.has(item.member)) item.crashes = 0;
       this.#repeat(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }
     for (let item = this.#rests.take(now); item !== undefined; item = this.#rests.take(now)) this.#queueAgain(item);
   }
 
-  /** The counts never fall, so an attempt that was given back is left out when it is made again. */
+  /**
+   * Counts a delivery. The counters never decrease, so an attempt that was given back is not counted again when it is
+   * repeated.
+   */
   #count(item: WorkItem): void {
     if (item.countedAttempt === item.attempt) return;
     item.countedAttempt = item.attempt;
@@ -355,14 +382,20 @@ export class ConsumerMachine {
     if (item.attempt > 1) this.redelivered += 1;
   }
 
-  /** The end of the leader is no reason to give up an event that may be in flight together with others. */
+  /**
+   * The attempt count to store for an event. A stop of the leader must not use up the last attempt of an event that was
+   * not isolated.
+   */
   #storedAttempt({ state, member, attempt, needsTurn }: WorkItem): number {
     if (needsTurn) return attempt - 1;
     const { attemptsMax } = this.#rules;
     return attempt >= attemptsMax && state === 'flying' && !this.#isolated.has(member) ? attemptsMax - 1 : attempt;
   }
 
-  /** Gives an event from before the opening what is known of it. Returns the pause that it had left at the opening. */
+  /**
+   * Applies the stored note to an event from before the opening. Returns the retry delay that it had left at the
+   * opening.
+   */
   #restore(item: WorkItem): number {
     const note = this.#unoffered.get(item.sequence);
     this.#unoffered.delete(item.sequence);
@@ -372,7 +405,7 @@ export class ConsumerMachine {
     return note?.restMs ?? 0;
   }
 
-  /** Takes the next member that may have this event out of the turn. */
+  /** Removes the next member that is eligible for this event from `#ready`, and returns it. */
   #takeMember({ crashes, attempt }: WorkItem): number | undefined {
     const isAlone = crashes > 1 || (crashes === 1 && attempt + 1 >= this.#rules.attemptsMax);
     if (!isAlone && this.#isolated.size === 0) return this.#ready.shift();
@@ -399,7 +432,7 @@ export class ConsumerMachine {
     for (;;) {
       const item = this.#blocked ?? this.#again.shift() ?? this.#queue.shift();
       this.#blocked = undefined;
-      // Acknowledged while it waited.
+      // Skip events that were acknowledged while they were queued.
       if (item === undefined || item.state === 'queued') return item;
     }
   }
@@ -442,7 +475,7 @@ export class ConsumerMachine {
 
   #finish(item: WorkItem, out: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
-    // A follower of an event that is itself behind stays behind: it gets the place of this one.
+    // If the event was itself waiting behind another one, its successor takes its place and keeps waiting.
     const wasBehind = item.state === 'behind';
     item.state = 'finished';
     this.#work.remove(item);
@@ -457,7 +490,9 @@ export class ConsumerMachine {
     out.forget(item.sequence);
   }
 
-  /** Takes an event that waits behind another one out of the chain of its key. Rare: it was acknowledged before its delivery. */
+  /**
+   * Unlinks a waiting event from the chain of its key. This is rare: the event was acknowledged before its delivery.
+   */
   #unchain(item: WorkItem): void {
     for (const other of this.#bySequence.values()) {
       if (other.follower !== item) continue;
@@ -468,7 +503,10 @@ export class ConsumerMachine {
   }
 }
 
-/** Events that were finished while they waited are still in a queue; when it is full, they make way. */
+/**
+ * Adds an item to a queue. Events that were finished while queued stay in the queue, and are purged only when it is
+ * full.
+ */
 function enqueue(queue: BoundedQueue<WorkItem>, item: WorkItem): void {
   if (queue.push(item)) return;
   const waiting: WorkItem[] = [];
@@ -483,5 +521,5 @@ function copyQueue(queue: BoundedQueue<WorkItem>, max: number): BoundedQueue<Wor
   return copy;
 }
 
-/** Events that may be open for each one that may be in flight. */
+/** Number of events that may be open for each one that may be in flight. */
 const openFactor = 2;

@@ -4,7 +4,7 @@ import type { ConsumerState, OpenWork, WorkNote } from './consumer-machine.js';
 /** The version of the stored form; see docs/reference/formats.md. */
 const stateVersion = 1;
 
-/** Writes the state of a consumer as the leader stores it. */
+/** Encodes the state of a consumer for storage. */
 export function consumerStateToBytes({ position, open }: ConsumerState): Uint8Array {
   const writer = new ByteWriter(16 + open.length * 3);
   writer.u8(stateVersion);
@@ -19,7 +19,7 @@ export function consumerStateToBytes({ position, open }: ConsumerState): Uint8Ar
   return writer.view();
 }
 
-/** Reads it; `undefined` for bytes that no release wrote. */
+/** Decodes the state of a consumer. Returns `undefined` for malformed bytes or an unknown version. */
 export function bytesToConsumerState(bytes: Uint8Array): ConsumerState | undefined {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== stateVersion) return undefined;
@@ -34,12 +34,15 @@ export function bytesToConsumerState(bytes: Uint8Array): ConsumerState | undefin
   return reader.ok && reader.remaining === 0 ? { position, open } : undefined;
 }
 
-/** The key of the notes of a consumer, in the table of the states. They have a row of their own, because earlier releases refuse a longer state. */
+/**
+ * The key of a consumer's notes in the table of states. Notes have their own row, because earlier releases reject a
+ * longer state.
+ */
 export function notesKey(consumer: string): string {
   return `$notes ${consumer}`;
 }
 
-/** Writes notes, with the wall time from which their pauses count. */
+/** Encodes notes, with the wall time from which their retry delays count. */
 export function notesToBytes(notes: readonly WorkNote[], wallMs: number): Uint8Array {
   const writer = new ByteWriter(16 + notes.length * 8);
   writer.u8(stateVersion);
@@ -51,8 +54,9 @@ export function notesToBytes(notes: readonly WorkNote[], wallMs: number): Uint8A
 }
 
 /**
- * Reads the notes that fit the open events: an earlier release may have changed the state without them. A clock that was set back does not lengthen
- * a pause. Without readable notes, events only come sooner.
+ * Decodes the notes that still match the open events, because an earlier release may have changed the state without
+ * them. A clock that was set back does not lengthen a delay. Unreadable notes are ignored, which only makes events come
+ * sooner.
  */
 export function bytesToNotes(bytes: Uint8Array, open: readonly OpenWork[], wallMs: number): readonly WorkNote[] {
   const reader = new ByteReader(bytes);

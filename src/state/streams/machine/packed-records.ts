@@ -1,6 +1,11 @@
 /**
- * The records of one append, as nodes send them to the leader. As a list of objects, they cost the codec more than all other work on both sides.
- * Each record is a text with its topic, or an empty one for the topic before it; a byte 0, or 1 and a varint with `expect`; and blocks with its head and its value.
+ * The binary form in which nodes send the records of one append to the leader. As a list of objects, they would cost
+ * the codec more than all other work on both sides.
+ *
+ * Each record consists of:
+ * - its topic as a string, which is empty if it equals the previous one;
+ * - a byte 0, or a byte 1 and `expect` as a varint;
+ * - one block with its head, and one with its value.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { topicLengthMax } from '../../../base/limits.js';
@@ -12,27 +17,27 @@ import {
   writeRecordHead,
 } from './record-head.js';
 
-/** A record before it has a sequence. */
+/** A record that has no sequence yet. */
 export interface NewRecord {
   readonly topic: string;
   readonly head: RecordHead;
   /** The encoded value. */
   readonly value: Uint8Array;
-  /** The newest sequence that the writer knows of the topic. */
+  /** The newest sequence of the topic that the writer knows. */
   readonly expect?: number | undefined;
 }
 
-/** A record as its leader gets it. */
+/** A record as the leader receives it. */
 export interface ReceivedRecord extends Omit<NewRecord, 'head'> {
   readonly head: RecordHead | EncodedHead;
 }
 
-/** Space for all but the value of a usual record. */
+/** Estimated bytes of a typical record without its value. */
 const overheadBytes = 96;
-/** A character of a text takes up to three bytes. */
+/** Maximum bytes of a topic. A UTF-16 code unit takes up to three bytes in UTF-8. */
 const topicBytesMax = 3 * topicLengthMax;
 
-/** No topic may be empty. */
+/** Encodes records. No topic may be empty. */
 export function packRecords(records: readonly NewRecord[]): Uint8Array {
   const writer = new ByteWriter(records.reduce((sum, { value }) => sum + value.length + overheadBytes, 0));
   let lastTopic = '';
@@ -49,7 +54,7 @@ export function packRecords(records: readonly NewRecord[]): Uint8Array {
   return writer.view();
 }
 
-/** The values are views of `bytes`. Returns `undefined` unless all records can be read. */
+/** Decodes records, whose values are views of `bytes`. Returns `undefined` if any record is malformed. */
 export function findPackedRecords(bytes: Uint8Array): readonly ReceivedRecord[] | undefined {
   const reader = new ByteReader(bytes);
   const heads = new RecordHeadReader();
@@ -63,7 +68,7 @@ export function findPackedRecords(bytes: Uint8Array): readonly ReceivedRecord[] 
     reader.skip(headBytes);
     const value = reader.block(bytes.length);
     if (!reader.ok || topic === '') return undefined;
-    // Heads with ids all differ, and the others mostly repeat.
+    // Heads with ids are all different, so they stay encoded. The others mostly repeat, and `heads` caches them.
     const head = findEncodedHead(bytes, offset, offset + headBytes) ?? heads.read(bytes, offset, offset + headBytes);
     if (head === undefined) return undefined;
     records.push({ topic, head, value, expect });

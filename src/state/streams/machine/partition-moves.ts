@@ -1,27 +1,31 @@
 /**
- * Spreads the partitions of one stream over the nodes. All leaders find the same next move in the same directory, so only one partition moves at a
- * time, and nobody coordinates them. Each move lowers the sum of the squared counts, or shortens the way to such a move. So the moves end.
+ * Balances the partitions of one stream over the nodes. All leaders compute the same next move from the same directory,
+ * so only one partition moves at a time, without a coordinator. Each move lowers the sum of the squared counts, or
+ * shortens the path to such a move, so the process terminates.
  */
 
-/** Where a partition is. */
+/** The nodes that have one partition. */
 export interface PartitionReplicas {
   readonly leader: string;
   readonly followers: readonly string[];
-  /** The followers that may become its leader. */
+  /** The followers that may become the leader. */
   readonly electable: readonly string[];
 }
 
-/** The node `to` gets the replica of the follower `from`. Without `from`, it is a follower and becomes the leader. */
+/** The node `to` replaces the follower `from`. Without `from`, `to` is already a follower and becomes the leader. */
 export interface PartitionMove {
   readonly index: number;
   readonly to: string;
   readonly from?: string;
 }
 
-/** The zone or the host of a node. */
+/** Returns a failure domain of a node: its zone or its host. */
 type DomainOf = (node: string) => string | undefined;
 
-/** The next move between these nodes, which are sorted. Leaders go first, because they move without copying records. */
+/**
+ * Returns the next move between `nodes`, which must be sorted. Leaders are balanced first, because they move without
+ * copying records.
+ */
 export function findPartitionMove(
   partitions: readonly PartitionReplicas[],
   nodes: readonly string[],
@@ -47,7 +51,10 @@ function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonl
   return undefined;
 }
 
-/** No partition gives up a zone or a host. Otherwise its leader would choose another replica again. */
+/**
+ * Finds a follower to move to a node with at least two fewer replicas. A move never reduces a partition's number of
+ * zones or hosts, because its leader would then choose another replica again.
+ */
 function findFollowerMove(
   partitions: readonly PartitionReplicas[],
   nodes: readonly string[],
@@ -68,7 +75,7 @@ function findFollowerMove(
   return undefined;
 }
 
-/** The highest count comes first. */
+/** Returns the count of each node, in descending order. */
 function countByNode(nodes: readonly string[], count: (node: string) => number): ReadonlyMap<string, number> {
   return new Map(nodes.map((node) => [node, count(node)] as const).toSorted((one, other) => other[1] - one[1]));
 }

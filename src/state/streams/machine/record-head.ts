@@ -1,27 +1,27 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../base/limits.js';
 
-/** What a stream stores of an event beside its topic, time and value. */
+/** The fields that a stream stores for an event besides its topic, time and value. */
 export interface RecordHead {
-  /** The node that published it. */
+  /** The node that published the event. */
   readonly source: string;
   readonly id: string | undefined;
   readonly key: string | undefined;
-  /** The edge that recorded it first. */
+  /** The edge that first recorded the event. */
   readonly edge: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
-  /** Set for a record that is no event: it says that the leader missed events between two times. */
+  /** Set if the record is not an event but marks a period in which the leader missed events. */
   readonly missed: MissedTime | undefined;
 }
 
-/** The head of an event with an id, as its writer has encoded it. A leader needs only the id, and stores the bytes. */
+/** The head of an event with an id, still encoded. A leader needs only the id, and stores the bytes unchanged. */
 export interface EncodedHead {
   readonly id: string;
   readonly missed: undefined;
   readonly bytes: Uint8Array;
 }
 
-/** A time in which a stream recorded nothing, by the wall clock. */
+/** A wall-clock period in which a stream recorded nothing. */
 export interface MissedTime {
   readonly sinceMs: number;
   readonly untilMs: number;
@@ -36,7 +36,7 @@ const flagEdge = 4;
 const flagHeaders = 8;
 const flagMissed = 16;
 
-/** Writes the head in the form that logs keep; see docs/reference/formats.md. */
+/** Writes a head in its stored form; see docs/reference/formats.md. */
 export function writeRecordHead(writer: ByteWriter, head: RecordHead): void {
   const names = Object.keys(head.headers);
   let flags = names.length > 0 ? flagHeaders : 0;
@@ -63,7 +63,7 @@ export function writeRecordHead(writer: ByteWriter, head: RecordHead): void {
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
 
-/** Reads a head; `undefined` when the bytes are not one. */
+/** Decodes a head. Returns `undefined` if it is malformed. */
 export function readRecordHead(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
   const reader = new ByteReader(bytes, start, end);
   const flags = reader.u8();
@@ -76,7 +76,7 @@ export function readRecordHead(bytes: Uint8Array, start: number, end: number): R
   return reader.ok && reader.remaining === 0 ? { source, id, key, edge, headers, missed } : undefined;
 }
 
-/** Like `readRecordHead` for a reader that needs only to know the records that are no events. It gives all others the same empty head. */
+/** Like `readRecordHead`, but decodes only heads with `missed`. All events get one shared empty head. */
 export function readMissedHead(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
   return start < end && ((bytes[start] ?? 0) & flagMissed) === 0 ? emptyHead : readRecordHead(bytes, start, end);
 }
@@ -90,7 +90,10 @@ const emptyHead: RecordHead = {
   missed: undefined,
 };
 
-/** Checks a head like `readRecordHead`, but decodes only its id. `undefined` also if it has none, or is that of a gap. */
+/**
+ * Validates a head like `readRecordHead`, but decodes only its id. Also returns `undefined` if it has no id, or marks a
+ * gap.
+ */
 export function findEncodedHead(bytes: Uint8Array, start: number, end: number): EncodedHead | undefined {
   const flags = bytes[start] ?? 0;
   if ((flags & (flagId | flagMissed)) !== flagId) return undefined;
@@ -112,7 +115,7 @@ function skipText(reader: ByteReader, bytesMax: number): void {
 
 function readHeaderCount(reader: ByteReader): number {
   const count = reader.varint();
-  // A dead letter has two more.
+  // A dead letter has two additional headers.
   if (count <= headersMax + 2) return count;
   reader.fail();
   return 0;
@@ -124,13 +127,13 @@ function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   for (let index = 0; index < count && reader.ok; index += 1) {
     pairs.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
   }
-  // `fromEntries` defines own fields, so a header named __proto__ is text like any other.
+  // `fromEntries` defines own properties, so a header named __proto__ is harmless.
   return Object.fromEntries(pairs);
 }
 
 /**
- * Reads heads one after the other. Most events of a node have the same head, so the last one is compared first: that takes a tenth of the
- * time of reading it.
+ * Decodes consecutive heads, and caches the last one. Most events of a node have the same head, and comparing it takes
+ * a tenth of the time of decoding it.
  */
 export class RecordHeadReader {
   #bytes: Uint8Array = new Uint8Array(0);

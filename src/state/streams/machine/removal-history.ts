@@ -1,4 +1,7 @@
-/** The note of a removal names the terms that the removing node knew. So a replica that has missed it can tell old records from later ones. */
+/**
+ * The tombstone of a removed stream lists the terms that the removing node knew. A replica that missed the removal can
+ * thus distinguish records from before it and after it.
+ */
 import {
   type ConfirmedMark,
   findConfirmedEnd,
@@ -10,16 +13,19 @@ import {
   type TermHistory,
 } from './term-history.js';
 
-/** Each node keeps thousands of notes, so each has only the newest terms, and the beginnings of their ids. */
+/**
+ * Maximum number of terms in a tombstone. Each node stores thousands of tombstones, so each has only the newest terms,
+ * and only prefixes of their ids.
+ */
 const termsMax = 64;
 const idLength = 8;
 
 type NotedTerm = readonly [id: string, number: number, first: number, leader: string];
 
-/** The first item is 1 if the records of the last term needed the removing node for their receipts. */
+/** The encoded history. `isReplica` is 1 if the receipts of the last term needed the removing node. */
 type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
 
-/** The text for `Removal.history`. */
+/** Encodes terms as the string for `Removal.history`. */
 export function termsToHistory(terms: readonly Term[], remover: string): string {
   const isReplica = terms.slice(-1).flatMap(replicasOfTerm).includes(remover);
   const noted = terms
@@ -28,7 +34,10 @@ export function termsToHistory(terms: readonly Term[], remover: string): string 
   return JSON.stringify([isReplica ? 1 : 0, ...noted] satisfies NotedHistory);
 }
 
-/** True if a replica has records that may have got a receipt, and that the removing node never saw. `undefined` if the note does not reach back so far. */
+/**
+ * True if a replica has records that may have been acknowledged, and that the removing node never saw. `undefined` if
+ * the tombstone does not reach back far enough.
+ */
 export function hasUnseenRecords(
   { terms, next }: TermHistory,
   history: string,
@@ -42,11 +51,15 @@ export function hasUnseenRecords(
   const fork = findFork(own, seen);
   if (last === undefined || fork >= next) return false;
   if (last.number < oldest.number) return undefined;
-  // A term without records counts too: it confirms those that waited, and the mark follows seconds later.
+  // A term without records counts too: it confirms the records that were waiting, and the `confirmed` mark is stored
+  // only seconds later.
   return !isTailUnconfirmed(own, seen) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
-/** The id with which a stream goes on after a removal that it has missed. Its replicas come to the same one without asking each other. */
+/**
+ * The id under which a stream continues after a removal that it missed. It is derived from the old id, so all replicas
+ * agree on it without coordination.
+ */
 export function toNextId(id: string): string {
   return BigInt.asUintN(128, BigInt(`0x${id}`) + 1n)
     .toString(16)

@@ -1,7 +1,10 @@
 import { TimerQueue } from '../../../base/time/timer-queue.js';
 import type { WorkItem } from './work-list.js';
 
-/** Events that wait for their next delivery, the earliest first. An event that stopped resting meanwhile is skipped. */
+/**
+ * Events that wait for their redelivery, earliest first. An event that has left the state `resting` meanwhile is
+ * skipped.
+ */
 export class RestHeap {
   readonly #queue = new TimerQueue<WorkItem>();
 
@@ -9,13 +12,13 @@ export class RestHeap {
     this.#queue.add(item.dueMs, item);
   }
 
-  /** The earliest time; infinite when nothing rests. */
+  /** The earliest due time; infinite if the heap is empty. */
   get nextMs(): number {
     this.#dropStale();
     return this.#queue.nextMs;
   }
 
-  /** Removes and returns an event whose time has come. */
+  /** Removes and returns an event that is due. */
   take(now: number): WorkItem | undefined {
     this.#dropStale();
     return this.#queue.take(now);
