@@ -1,29 +1,35 @@
-/** A time in which one leader wrote a stream, with the same followers. A record is known by the id of its term and its sequence. */
+/**
+ * A period in which one leader wrote a stream with the same followers. A record is identified by the id of its term and
+ * its sequence.
+ */
 export interface Term {
-  /** Random, 32 hexadecimal digits: both halves of a partition may use the same number. */
+  /** 32 random hexadecimal digits. `number` is not unique, because both sides of a partition may use the same one. */
   readonly id: string;
   readonly number: number;
-  /** The sequence of its first record. It ends where the next term begins. */
+  /** The sequence of the term's first record. The term ends where the next one begins. */
   readonly first: number;
   /** The leader. */
   readonly home: string;
-  /** The node that had each record of this term before its receipt. */
+  /** The first follower, which had each record of this term before its receipt. */
   readonly copy?: string;
-  /** Further such nodes. A node of an earlier release never takes part in such a term. */
+  /** Further followers. A node of an earlier release never takes part in a term that has them. */
   readonly others?: readonly string[];
-  /** Its leader had damage and took over without the other replica, so it may lack confirmed records. */
+  /**
+   * Set if the leader may be missing confirmed records, for example because it had corrupt data and took over without
+   * the other replica.
+   */
   readonly isDoubtful?: boolean;
 }
 
-/** What one node has of a stream. */
+/** The terms and the end of one node's log. */
 export interface TermHistory {
-  /** The oldest first. A replica that is catching up knows terms that it has not reached. */
+  /** The terms, oldest first. A replica that is catching up knows terms that it has not reached. */
   readonly terms: readonly Term[];
-  /** The sequence after its last record. */
+  /** The sequence after the node's last record. */
   readonly next: number;
 }
 
-/** The nodes besides the leader that had each record of a term before its receipt. */
+/** The followers of a term: the nodes besides the leader that had each of its records before the receipt. */
 export function copiesOfTerm(term: Term | undefined): readonly string[] {
   return term?.copy === undefined ? [] : [term.copy, ...(term.others ?? [])];
 }
@@ -45,8 +51,8 @@ export function findFork(left: TermHistory, right: TermHistory): number {
 }
 
 /**
- * The history of a damaged node with the next terms of the leader in which it took part itself. It stored them before their records, so if it has
- * such records, it has only lost the terms.
+ * Restores terms that a node has lost through corruption, by appending the leader's next terms in which the node took
+ * part. It stored those terms before their records, so if it has such records, only the terms were lost.
  */
 export function recallTerms(own: Candidate, leader: TermHistory): TermHistory {
   const index = leader.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
@@ -61,8 +67,9 @@ function endOf({ terms, next }: TermHistory, index: number): number {
 }
 
 /**
- * True if the records that only `own` has never got a receipt. That is sure when each needed several nodes, and one of these began the next term
- * without them. All must sync before they answer.
+ * True if the records that only `own` has were never acknowledged. That is certain if each receipt needed several
+ * nodes, and one of those began the next term without the records. It requires that all replicas sync before they
+ * respond.
  */
 export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
@@ -72,8 +79,8 @@ export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolea
 }
 
 /**
- * True if the disk of a leader has lost records, or may have. It is sure when the leader went on without a term or records of its own, which its follower
- * got only after the leader had stored them.
+ * True if the leader's disk has lost records, or may have. It is certain if the leader continued without one of its own
+ * terms or records, because its follower got those only after the leader had stored them.
  */
 export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
@@ -88,13 +95,16 @@ export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean 
   return successor?.home === last.home && successor.first < own.next;
 }
 
-/** Says that the records before `next` were confirmed, and in which term the last of them was written. */
+/** Marks the records before `next` as confirmed. `term` is the id of the term in which the last of them was written. */
 export interface ConfirmedMark {
   readonly term: string;
   readonly next: number;
 }
 
-/** The sequence before which the records of a node are known to be confirmed. A mark does not count for records that have replaced its own. */
+/**
+ * The sequence before which a node's records are known to be confirmed. A mark does not apply to records that have
+ * replaced the marked ones.
+ */
 export function findConfirmedEnd(history: TermHistory, mark: ConfirmedMark | undefined): number {
   const index = history.terms.findIndex(({ id }) => id === mark?.term);
   return mark === undefined || index === -1 ? 0 : Math.min(mark.next, endOf(history, index));
@@ -108,15 +118,15 @@ function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
 /** A node that could become the leader. */
 export interface Candidate extends TermHistory {
   readonly node: string;
-  /** Its consumers and positions may be incomplete. Nodes of earlier releases do not say. */
+  /** True if corruption may have destroyed some of the node's consumers and positions. Earlier releases omit it. */
   readonly isDamaged?: boolean;
-  /** It has just left the stream to this node. */
+  /** The node to which this candidate has just handed the stream over. */
   readonly successor?: string | undefined;
 }
 
 /**
- * True if `left` should take over rather than `right`. The first difference decides: the newer term, more records, no damage, the `successor` that
- * the last leader has named, the last leader, the smaller name.
+ * True if `left` ranks above `right` in the leader election. The first difference decides: the newer term, more
+ * records, no corruption, the `successor` that the last leader has named, the last leader, the smaller name.
  */
 export function isBetterLeader(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
@@ -129,10 +139,13 @@ export function isBetterLeader(left: Candidate, right: Candidate, knowsDamage: b
   return lead === 0 ? left.node < right.node : lead > 0;
 }
 
-/** Terms that a stream keeps although their records are deleted. They tell a returning node where it left. */
+/**
+ * Number of terms that are retained after their records are deleted. They let a returning node find where its log
+ * forks.
+ */
 const oldTermsMax = 1024;
 
-/** The history with a new term. `first` is the oldest record that the stream still has. */
+/** Appends a term to a history, and prunes old terms. `first` is the oldest record that the stream still has. */
 export function addTerm(terms: readonly Term[], term: Term, first: number): readonly Term[] {
   const all = [...reachedTerms({ terms, next: term.first }), term];
   return all.slice(Math.max(0, all.findLastIndex((one) => one.first <= first) - oldTermsMax));

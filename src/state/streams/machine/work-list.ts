@@ -4,22 +4,33 @@ export interface WorkItem {
   readonly key: string;
   /** Deliveries so far. */
   attempt: number;
-  /** The last attempt that the counts of the consumer include. */
+  /** The last attempt that the consumer's counters include. */
   countedAttempt: number;
-  /** How often a member was lost while it had the event, since a handler last answered for it. */
+  /** How often a member was lost while it had the event, since a handler last reported a result for it. */
   crashes: number;
-  /** It may have ended the last process of its leader, so each delivery is stored before it is sent. */
+  /**
+   * True if the event may have crashed the leader's previous process, so each attempt is stored before the event is
+   * sent.
+   */
   isStoredFirst: boolean;
-  /** It is alone with a member that has not begun it yet. Until then, the delivery does not count. */
+  /**
+   * True while the event is isolated with a member that has not begun its exclusive turn. Until then, the delivery does
+   * not count.
+   */
   needsTurn: boolean;
   /**
-   * `queued`: waits for a member. `behind`: waits until an earlier event of its key is finished. `flying`: a member has it. `resting`: waits
-   * for its next delivery. `burying`: goes to the dead-letter stream. `finished`: is in no list any more.
+   * The stage of the event:
+   * - `queued`: waits for a member.
+   * - `behind`: waits until an earlier event of its key is finished.
+   * - `flying`: is in flight to a member, or being handled by it.
+   * - `resting`: waits for its retry delay.
+   * - `burying`: is being written to the dead-letter stream.
+   * - `finished`: is no longer in any list.
    */
   state: 'queued' | 'behind' | 'flying' | 'resting' | 'burying' | 'finished';
-  /** The member that has it, while `flying`. */
+  /** The member that has the event, while it is `flying`. */
   member: number;
-  /** When `flying` or `resting` ends. */
+  /** The deadline of the state `flying` or `resting`. */
   dueMs: number;
   /** The next event of the same key. */
   follower: WorkItem | undefined;
@@ -29,7 +40,7 @@ export interface WorkItem {
   previousFlying: WorkItem | undefined;
 }
 
-/** Makes an item that is in no list. */
+/** Creates an item that is in no list. */
 export function createWorkItem(sequence: number, key: string): WorkItem {
   return {
     sequence,
@@ -75,7 +86,7 @@ export class WorkList {
   }
 }
 
-/** Events that members have, in the order in which their time ends: all have the same time, so the newest is the last. */
+/** The events in flight, ordered by deadline. All have the same timeout, so appending keeps the order. */
 export class FlightList {
   first: WorkItem | undefined;
   size = 0;

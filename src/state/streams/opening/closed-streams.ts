@@ -12,7 +12,7 @@ import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
 
 type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'sinks'>;
 
-/** What is to become of the files of a closed stream. */
+/** The operation that is retried for the files of a closed stream. */
 type Goal = 'opened' | 'deleted';
 
 interface Waiting {
@@ -23,17 +23,22 @@ interface Waiting {
 }
 
 const retryMs = 2000;
-/** The storage writes again within 5 s after the disk has got space, and the next try follows. */
+/**
+ * How long `whenDeleted` waits. The storage accepts writes within 5 s after space is freed, and the next retry follows.
+ */
 const capacityWaitMs = 5000 + retryMs;
 
-/** The streams that were closed for a change or a removal. What the disk refuses is retried. */
+/**
+ * Tracks streams that were closed for a change or a removal. If the disk refuses to reopen or delete one, it raises a
+ * warning and retries.
+ */
 export class ClosedStreams {
   readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
-  /** Removed unreplicated streams that may still have files, with the id of their log. */
+  /** Tombstones of removed unreplicated streams that may still have files. The value is the id of the log. */
   readonly #removals: StateTable;
-  /** The first try of each deletion. These promises never reject. */
+  /** The first attempt of each deletion in progress. These promises never reject. */
   readonly #running = new Map<string, Promise<unknown>>();
   readonly #ends = new Listeners<void>();
   #isStopped = false;
@@ -44,7 +49,10 @@ export class ClosedStreams {
     this.#removals = parts.store.table('stream removals');
   }
 
-  /** Replaces all rows of an unreplicated stream by a note of its removal. If the disk refuses, they stay until the files are gone, so that no new stream gets those. */
+  /**
+   * Replaces all rows of an unreplicated stream with a tombstone. If the disk refuses, the rows stay until the files
+   * are gone, so that no new stream inherits the files.
+   */
   noteRemoval(name: string, logId: string): void {
     const { store, logger } = this.#parts;
     try {
@@ -61,12 +69,12 @@ export class ClosedStreams {
     await first;
   }
 
-  /** Resolves when the first try of a deletion is over. */
+  /** Resolves when the first attempt of a deletion has ended. */
   async whenTried(name: string): Promise<void> {
     await this.#running.get(name);
   }
 
-  /** Comes after `delete`. Rejects if the disk does not store the deletion of the rows in time. */
+  /** Waits for a `delete` to complete. Rejects if the deletion of the rows is not stored in time. */
   async whenDeleted(name: string): Promise<void> {
     const isDone = (): boolean => !this.isDeleting(name);
     await waitUntil(this.#parts.clock, capacityWaitMs, isDone, (done) => this.#ends.add(done));
@@ -76,7 +84,7 @@ export class ClosedStreams {
     if (!isDone()) throw unstoredRemovalError(name, this.#waiting.get(name)?.error);
   }
 
-  /** Goes on with the removals of the last run. */
+  /** Resumes the removals that the previous run did not finish. */
   async resume(isUsed: (name: string) => boolean): Promise<void> {
     const resume = async ([name, logId]: readonly [string, Uint8Array]): Promise<void> =>
       !isUsed(name) && (await this.#isRemovedLog(name, bytesToText(logId)))
@@ -86,7 +94,9 @@ export class ClosedStreams {
     await Promise.allSettled([...this.#removals.entries()].map(resume));
   }
 
-  /** Settles like the first try. If that fails, it is reported, and `again` is called until it resolves. */
+  /**
+   * Settles like the attempt `first`. If that fails, the failure is reported, and `again` is retried until it resolves.
+   */
   async finish(name: string, goal: Goal, first: Promise<unknown>, again: () => Promise<unknown>): Promise<void> {
     await storedOrUnknown(first).catch((error: unknown) => {
       this.#retry(name, goal, error, again);
@@ -123,7 +133,8 @@ export class ClosedStreams {
       await store.stored();
     };
     const again = (): Promise<void> => deleteFiles().then(deleteRows);
-    // The note of the removal comes first. But a full disk refuses both, and has space only when the files are gone.
+    // Store the tombstone before deleting the files, but ignore failures: a full disk has space only once the files are
+    // gone.
     await Promise.allSettled([closing, store.stored()]);
     await this.finish(name, 'deleted', deleteFiles(), again);
     await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, again));
@@ -134,7 +145,10 @@ export class ClosedStreams {
     return [...listStateDeletions(this.#parts.store, key), ...rows];
   }
 
-  /** A damaged store may have an old note, while the files belong to a newer stream of that name. */
+  /**
+   * Checks that the files belong to the removed log. A corrupt store may have an old tombstone, while the files belong
+   * to a newer stream of that name.
+   */
   async #isRemovedLog(name: string, logId: string): Promise<boolean> {
     const { logs, store } = this.#parts;
     if (store.damageId === undefined) return true;
@@ -173,7 +187,7 @@ export class ClosedStreams {
   }
 }
 
-/** For a removal that has freed the space, but that a restart could still undo. */
+/** The error for a removal that has freed the space, but that a restart could still undo. */
 export function unstoredRemovalError(name: string, cause: unknown): ClusterError {
   const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free up more space. The node retries by itself`;
   return new ClusterError(ClusterError.from(cause, 'disk-failed').code, text, { cause, ran: true });

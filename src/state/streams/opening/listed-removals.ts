@@ -3,10 +3,13 @@ import type { Sinks } from '../../sinks/api.js';
 import { PatientTable } from '../patient-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
-/** The removed unreplicated streams that the registry may still list as sinks. With these notes, their leader deletes the entries also after a crash. */
+/**
+ * Records the removed unreplicated streams that the registry may still list as sinks, so that their leader can delete
+ * those entries even after a crash.
+ */
 export class ListedRemovals {
   readonly #sinks: Sinks | undefined;
-  /** By the name of the stream: the id of its log. */
+  /** The id of each stream's log, by stream name. */
   readonly #ids: PatientTable;
 
   constructor({ store, clock, sinks }: Pick<LocalStreamsParts, 'store' | 'clock' | 'sinks'>) {
@@ -14,7 +17,10 @@ export class ListedRemovals {
     this.#ids = new PatientTable(store.table('listed removals'), clock);
   }
 
-  /** Comes before the removal, so a note alone does not prove one. It also deletes the notes whose entries are gone. */
+  /**
+   * Called before the removal, so a row alone does not prove one. Also deletes the rows whose registry entries are
+   * gone.
+   */
   add(stream: string, id: string): void {
     const sinks = this.#sinks;
     if (sinks?.mayBeListed('stream', stream) !== true) return;

@@ -4,10 +4,13 @@ import type { LocalStreamsParts } from '../stream-context.js';
 
 type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 'directory' | 'concerns' | 'logger'>;
 
-/** The streams whose records are here, while a damaged state store has lost their rows. Other nodes must not take them for removed. */
+/**
+ * Tracks streams whose records are on this node, but whose rows a corrupt state store has lost. Other nodes must not
+ * treat them as removed.
+ */
 export class LostDefinitions {
   readonly #parts: LostDefinitionsParts;
-  /** What clears the warning of each. */
+  /** For each such stream, the function that clears its warning. */
   readonly #streams = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
 
@@ -15,10 +18,10 @@ export class LostDefinitions {
     this.#parts = parts;
   }
 
-  /** Looks for logs that no stream of this node uses. Each counts until its stream has a leader. */
+  /** Searches for logs that no stream of this node uses. Each is tracked until its stream has a leader. */
   async find(isUsed: (stream: string) => boolean): Promise<void> {
     const { self, store, logs, directory } = this.#parts;
-    // In an intact store, such a log is the rest of a removal.
+    // If the store is intact, such a log is a leftover of a removal.
     if (store.damageId === undefined) return;
     const prefix = logName('');
     for (const log of await logs.list()) {
@@ -40,7 +43,7 @@ export class LostDefinitions {
 
   #add(name: string): void {
     const { directory, concerns, logger } = this.#parts;
-    // `define` makes no stream that this node remembers.
+    // `define` does not create a stream whose leader this node still remembers.
     directory.forgetLeader(name);
     logger.error('the records of a stream are here, but its definition is lost', { stream: name });
     const clear = concerns.raise({

@@ -4,15 +4,16 @@ import { findLastTime } from '../record-time.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import type { StreamLeader } from '../stream-leader.js';
 
-/** What `openStream` needs besides the parts. */
 export interface Opening {
-  /** See `StoredStream.stoppedMs`. */
+  /** The start of the period that the stream has not recorded, if it is known; see `StoredStream.stoppedMs`. */
   readonly stoppedMs: number | undefined;
   readonly bury: BuryIn;
   readonly isStopped: () => boolean;
 }
 
-/** Starts an unreplicated stream. If that fails, nothing of it runs, and its log is closed for the next try. */
+/**
+ * Starts an unreplicated stream. If that fails, nothing is left running, and the log is closed for the next attempt.
+ */
 export async function openStream(
   leader: StreamLeader,
   parts: LocalStreamsParts,
@@ -21,10 +22,11 @@ export async function openStream(
   let stream: HostedStream | undefined;
   try {
     await leader.open();
-    // A node that did not shut down gracefully knows of its last moments what its newest record says.
+    // Without a graceful shutdown, the time of the newest record is the best estimate of when recording stopped.
     const sinceMs = stoppedMs ?? (leader.definition.topics === undefined ? undefined : await findLastTime(leader.log));
     stream = new HostedStream(leader, parts, bury);
-    // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
+    // Positions that were corrected after a loss must be durable before new records arrive. Otherwise do not wait,
+    // because a full disk must not prevent the start.
     if (stream.hasCorrected) await parts.store.stored();
     if (isStopped()) throw new ClusterError('unavailable', `node ${parts.self}, the leader of this stream, stops`);
     if (sinceMs !== undefined) stream.missedSince(sinceMs);

@@ -9,20 +9,23 @@ export const streamsTable = 'streams';
 /** The table with a `HeldRow` for each replicated stream; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
 
-/** What is stored of an unreplicated stream that lives here. */
+/** The row of an unreplicated stream that this node hosts. */
 export interface StoredStream {
   readonly definition: StreamDefinition;
   readonly createdMs: number;
-  /** When the node shut down gracefully, or since when the stream had failed to record then. */
+  /**
+   * When recording stopped: the time of the graceful shutdown, or the start of a failure to record that lasted until
+   * then.
+   */
   readonly stoppedMs?: number;
 }
 
-/** Throws what the table throws, such as `disk-full`. */
+/** Stores the row of a stream. Throws the errors of the table, such as `disk-full`. */
 export function writeRow(rows: StateTable, name: string, stored: StoredStream): void {
   rows.put(name, textToBytes(JSON.stringify(stored)));
 }
 
-/** Like `writeRow`, for a change of `stoppedMs` alone. The stream works without it. */
+/** Like `writeRow`, but only logs a failure. For a change of `stoppedMs` alone, which the stream can do without. */
 export function tryWriteRow(rows: StateTable, name: string, stored: StoredStream, logger: Logger): void {
   try {
     writeRow(rows, name, stored);

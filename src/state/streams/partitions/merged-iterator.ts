@@ -1,8 +1,14 @@
 /** How `MergedIterator` treats the items that it has taken from its sources. */
 export interface MergeRules<Item> {
-  /** With it, each step waits for all sources and gives the item with the lowest rank. Otherwise items come as they arrive. */
+  /**
+   * If set, each step waits for all sources and yields the item with the lowest rank. Otherwise items are yielded as
+   * they arrive.
+   */
   readonly rankOf?: ((item: Item) => number) | undefined;
-  /** An item begins to wait. The result is called when that ends; `isTaken` is false if the iterator was closed before. */
+  /**
+   * Called when an item is buffered. The returned function is called when it leaves the buffer, with `isTaken` false if
+   * the iterator was closed or paused first.
+   */
   readonly hold?: (item: Item) => (isTaken: boolean) => Promise<void> | undefined;
 }
 
@@ -12,12 +18,16 @@ interface Waiting<Item> {
   readonly release: ((isTaken: boolean) => Promise<void> | undefined) | undefined;
 }
 
-/** The items of several iterators, each in its order. It holds one item of each at most, and ends with the first error. */
+/**
+ * Merges several iterators, preserving the order of each. It buffers at most one item per source, and ends with the
+ * first error.
+ */
 export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #sources: readonly AsyncIterator<Item>[];
   readonly #rules: MergeRules<Item>;
   readonly #idle: AsyncIterator<Item>[];
   readonly #waiting: Waiting<Item>[] = [];
+  /** Number of sources with a `next` or a release in progress. */
   #askedCount = 0;
   #failure: { readonly error: unknown } | undefined;
   #isClosed = false;
@@ -55,13 +65,16 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
     return { done: true, value: undefined };
   }
 
-  /** Releases the items that wait as not taken, and asks their sources again at the next step. */
+  /** Releases the buffered items as not taken. Their sources are read again at the next step. */
   pause(): void {
     this.#isPaused = true;
     for (const waiting of this.#waiting.splice(0)) void this.#giveBack(waiting);
   }
 
-  /** A consumer loses its credit with the event, so it is asked only afterwards. */
+  /**
+   * Releases an item, and reads its source again only afterwards, because a consumer loses its credit when it hands an
+   * event back.
+   */
   async #giveBack({ source, release }: Waiting<Item>): Promise<void> {
     this.#askedCount += 1;
     await release?.(false);

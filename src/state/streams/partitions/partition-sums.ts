@@ -1,9 +1,12 @@
-/** A partitioned stream has no sequences of its own. Where an ordinary stream shows one, it shows a count of the records of all partitions, plus 1. */
+/**
+ * A partitioned stream has no sequences of its own. Where an ordinary stream reports a sequence, it reports the number
+ * of records in all partitions, plus 1.
+ */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { partitionName } from '../../../base/partition.js';
 import type { ConsumerInfo, StreamInfo } from '../api.js';
 
-/** The error for a sequence that is given for a whole stream. */
+/** The error for an option that gives a sequence for a whole partitioned stream. */
 export function sequenceError(stream: string, option: string): ClusterError {
   const remedy = `name one, such as the stream ${partitionName(stream, 0)}`;
   return new ClusterError('invalid-options', `${option}: each partition of ${stream} has its own sequences: ${remedy}`);
@@ -14,7 +17,7 @@ export function checkNoSequence(stream: string, from: unknown): void {
   if (readField(from, 'sequence') !== undefined) throw sequenceError(stream, 'from');
 }
 
-/** The state of a stream from those of all its partitions. */
+/** Aggregates the `StreamInfo` of all partitions. */
 export function sumStreams(name: string, partitions: readonly StreamInfo[]): StreamInfo {
   const away = partitions.find(({ available }) => !available);
   const { home = '', definition = {} } = partitions.find((one) => one.home !== '') ?? {};
@@ -32,7 +35,7 @@ export function sumStreams(name: string, partitions: readonly StreamInfo[]): Str
   return { name, home, available: true, definition, first, next, bytes, consumers, partitions };
 }
 
-/** The state of a consumer from those in the partitions. */
+/** Aggregates the `ConsumerInfo` of one consumer in all partitions. */
 export function sumConsumers(name: string, all: readonly ConsumerInfo[]): ConsumerInfo {
   return {
     name,

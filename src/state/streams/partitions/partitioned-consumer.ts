@@ -8,7 +8,6 @@ import { ConsumedEvent } from '../consumers/consumed-event.js';
 import { MergedIterator } from './merged-iterator.js';
 import { checkNoSequence, sequenceError, sumConsumers } from './partition-sums.js';
 
-/** What the consumer of a partitioned stream is made of. */
 export interface PartitionedConsumerParts {
   readonly stream: string;
   /** The consumer of the same name in each partition. */
@@ -17,7 +16,7 @@ export interface PartitionedConsumerParts {
   readonly clock: Clock;
 }
 
-/** The consumers of all partitions as one. */
+/** Presents the consumers of all partitions as one consumer. */
 export class PartitionedConsumer implements StreamConsumer {
   readonly name: string;
   readonly #parts: PartitionedConsumerParts;
@@ -28,7 +27,10 @@ export class PartitionedConsumer implements StreamConsumer {
     closeOnUnsubscribe(this);
   }
 
-  /** Each partition gets its part of `concurrencyMax`. If that is less than one, partitions take turns. */
+  /**
+   * Divides `concurrencyMax` among the partitions. If there are more partitions than that, several share one slot and
+   * run in turn.
+   */
   handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
     const { concurrencyMax = 64, onError } = options;
     if (onError !== undefined) checkFunction('onError', onError);
@@ -85,7 +87,10 @@ export class PartitionedConsumer implements StreamConsumer {
     return this.#changeAll((consumer) => consumer.remove());
   }
 
-  /** Some partitions may lack the consumer, for example after a removal that has failed in the middle. */
+  /**
+   * Applies a change to all partitions. It tolerates that some do not have the consumer, for example after a partly
+   * failed removal.
+   */
   async #changeAll(change: (consumer: StreamConsumer) => Promise<void>): Promise<void> {
     const results = await Promise.allSettled(this.#parts.partitions.map(change));
     const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
@@ -93,7 +98,7 @@ export class PartitionedConsumer implements StreamConsumer {
     if (errors.length === results.length) throw errors[0];
   }
 
-  /** An event may wait for one of each other partition. */
+  /** Keeps renewing the `ackWait` of a buffered event, which may have to wait for one event of each other partition. */
   #hold(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
     const { clock, ackWaitMs, partitions } = this.#parts;
     return ConsumedEvent.hold(event, clock, Math.min(ackWaitMs / 3, 1000), ackWaitMs * partitions.length);

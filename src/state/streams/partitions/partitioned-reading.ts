@@ -8,13 +8,18 @@ import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } 
 import type { NodeStreamParts } from '../stream-context.js';
 import { MergedIterator } from './merged-iterator.js';
 
-/** A reader waits for the next leader of a partition for about as long as a writer does. */
+/**
+ * Maximum consecutive attempts. A reader thus waits for the next leader of a partition about as long as a writer does.
+ */
 const triesMax = 280;
 const pace = { budget: 'streams', pause: 100 };
-/** A try that has lasted this long had a leader. */
+/** An attempt that lasted this long had a leader, so it resets the count of attempts. */
 const servedMs = 5000;
 
-/** Reads partitions, which are given by their index. The past alone comes by time. With what follows, events come as they arrive, because a quiet partition would hold all back. */
+/**
+ * Merges the readings of partitions, which are given with their index. With `untilNow`, events are ordered by time.
+ * Otherwise they are yielded as they arrive, because a quiet partition would block all others.
+ */
 export function readPartitions(
   partitions: readonly (readonly [number, EventStream])[],
   options: ReadOptions,
@@ -29,14 +34,17 @@ export function readPartitions(
   return closeOnUnsubscribe(reading);
 }
 
-/** Partitions move without a failure, so the reading goes on at the next leader. */
+/**
+ * Reads one partition, and resumes at the next leader after a failover. Partitions also move for rebalancing, without
+ * any failure.
+ */
 function readPartition(
   stream: EventStream,
   partition: number,
   { from, after, onGap, ...rest }: ReadOptions,
   { clock, hasCopies }: NodeStreamParts,
 ): AsyncIterator<StreamEvent> {
-  // The next leader reports the gaps behind the last event again.
+  // Deduplicate gaps, because the next leader reports those after the last event again.
   const gaps = new Map<string, number>();
   const tellOnce = (gap: StreamGap): void => {
     const text = JSON.stringify(gap);

@@ -20,14 +20,14 @@ import { checkNoSequence, sequenceError, sumStreams } from './partition-sums.js'
 import { PartitionedConsumer } from './partitioned-consumer.js';
 import { readPartitions } from './partitioned-reading.js';
 
-/** The ordinary streams of a node. */
+/** Access to the ordinary streams that serve as partitions. */
 export interface PartitionAccess {
   use(name: string): EventStream;
-  /** Also answers while the leader is away. */
+  /** Returns the info of a stream, even while its leader is offline. */
   infoOf(name: string): Promise<StreamInfo>;
 }
 
-/** A partitioned stream as a program on any node uses it. */
+/** Implements `EventStream` for a partitioned stream on any node, by routing to its partitions. */
 export class PartitionedStream implements EventStream {
   readonly name: string;
   readonly #key: Partition;
@@ -44,7 +44,10 @@ export class PartitionedStream implements EventStream {
     this.#partitions = listPartitions(key.group, key.count).map((name) => access.use(name));
   }
 
-  /** Returns false if a stream of this name has other partitions now. This object then appends nothing, because keys would lose their order. */
+  /**
+   * Returns false if the stream of this name now has a different partitioning. This object then rejects appends,
+   * because keys would lose their order.
+   */
   compare({ count, keyLevels }: Partition): boolean {
     this.#isReplaced ||= count !== this.#key.count || keyLevels !== this.#key.keyLevels;
     return !this.#isReplaced;
@@ -73,7 +76,7 @@ export class PartitionedStream implements EventStream {
     if (partition !== undefined) checkInteger('partition', partition, 0, this.#key.count - 1);
     else if (options.after === undefined) checkNoSequence(this.name, options.from);
     else throw sequenceError(this.name, 'after');
-    // It throws for wrong options, and reads nothing yet.
+    // Only validates the options: `read` throws for invalid ones, and does no I/O yet.
     this.#partitions[0]?.read(options);
     const chosen = [...this.#partitions.entries()].filter(([index]) => index === (partition ?? index));
     return readPartitions(chosen, options, this.#parts);
@@ -94,7 +97,7 @@ export class PartitionedStream implements EventStream {
     return info;
   }
 
-  /** Like `info`, but it also answers for a stream that was removed. */
+  /** Like `info`, but does not reject for a stream that was removed. */
   async sum(): Promise<StreamInfo> {
     return sumStreams(this.name, await Promise.all(this.#partitions.map(({ name }) => this.#access.infoOf(name))));
   }

@@ -12,19 +12,18 @@ import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import type { PlacedPartition } from '../stream-directory.js';
 
-/** What the partitioned streams of a node are built on. */
 export interface PartitionParts extends Pick<
   LocalStreamsParts,
   'self' | 'edge' | 'directory' | 'clock' | 'logger' | 'concerns'
 > {
   readonly local: LocalStreams | undefined;
-  /** A member whose release knows no partitions. */
+  /** Returns a member whose release does not support partitions. */
   readonly findEarlierMember?: () => string | undefined;
 }
 
-/** What a node does with one ordinary stream. */
+/** The node's operations on one ordinary stream. */
 export interface SingleStreams {
-  /** Makes the stream, unless a node has it. */
+  /** Creates the stream, unless a node already has it. */
   create(name: string, definition: KeptDefinition): Promise<void>;
   change(name: string, definition: KeptDefinition): Promise<void>;
   remove(name: string): Promise<void>;
@@ -33,17 +32,22 @@ export interface SingleStreams {
   checkKnown(name: string): Promise<void>;
 }
 
-/** The time between two looks for work that a crash has interrupted. */
+/** Interval between checks for a creation or removal that a crash has interrupted. */
 const repairMs = 10_000;
 
 /**
- * Makes and removes the partitions of streams. A partitioned stream has no state of its own: each partition has the whole definition, so any of them
- * says which others are missing. A removal first marks one partition and deletes that one last, so that its rest is never taken for a half-made stream.
+ * Creates and removes the partitions of streams. Each partition is an ordinary stream, and the partitioned stream (the
+ * *group*) has no state of its own. Every partition has the whole definition, so any of them shows which others are
+ * missing.
+ *
+ * Neither operation is atomic. While this node leads a partition, a timer checks for interrupted work and finishes it.
+ * To distinguish a half-removed stream from a half-created one, a removal first marks one partition (`removedMs`), and
+ * deletes that one last.
  */
 export class PartitionedStreams {
   readonly #parts: PartitionParts;
   readonly #single: SingleStreams;
-  /** What clears the warning of each stream whose repair has failed. */
+  /** For each stream whose repair has failed, the function that clears its warning. */
   readonly #concerns = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;
@@ -53,7 +57,7 @@ export class PartitionedStreams {
     this.#single = single;
   }
 
-  /** Only on a node with a data folder. */
+  /** Starts the periodic repair. Call it only on a node with a data directory. */
   start(): void {
     this.#unlisten = this.#parts.directory.listen((name) => this.#planRepair([name]));
     this.#planRepair(this.#parts.local?.names() ?? []);
@@ -65,10 +69,10 @@ export class PartitionedStreams {
     this.#cancelTimer?.();
   }
 
-  /** Why no stream can get partitions now. */
+  /** Returns the reason why no stream can be partitioned now, if there is one. */
   findObstacle(): string | undefined {
     if (this.#parts.edge !== undefined) return 'an edge sends only streams without partitions to its hub';
-    // Such a node would write each report to all partitions.
+    // A node of an earlier release would write each report to all partitions.
     const earlier = this.#parts.findEarlierMember?.();
     return earlier === undefined ? undefined : `node ${earlier} has an earlier release: update it`;
   }
@@ -92,7 +96,7 @@ export class PartitionedStreams {
     return names.filter((name) => this.#parts.directory.find(name) === undefined);
   }
 
-  /** True for a partition that this node does not know, of a stream that goes on. */
+  /** True if `name` is a partition that this node does not know, and its stream is not being removed. */
   isMissing(name: string): boolean {
     const group = /^(.+)\.part-\d+$/.exec(name)?.[1];
     return group !== undefined && this.findMissing(group).includes(name) && !this.isBeingRemoved(group);
@@ -102,14 +106,17 @@ export class PartitionedStreams {
     return this.find(name).some(isMarked);
   }
 
-  /** Throws `invalid-options` for the name of a partition, which cannot change or go alone. */
+  /** Throws `invalid-options` for the name of a partition, which cannot be changed or removed on its own. */
   checkWhole(name: string): void {
     const group = partitionOf(this.#parts.directory.find(name)?.definition ?? {})?.group;
     if (group === undefined) return;
     throw new ClusterError('invalid-options', `stream ${name} is a partition: define, update or remove ${group}`);
   }
 
-  /** The ordinary streams that make up a stream, each with its form of a definition. Throws `invalid-options` for other partitions than the stream has. */
+  /**
+   * Returns the ordinary streams that make up a stream, each with its own definition. Throws `invalid-options` if
+   * `given` has a different partitioning than the stream.
+   */
   split(name: string, given: StreamDefinition): readonly (readonly [string, KeptDefinition])[] {
     const known = this.find(name)[0]?.partition;
     checkSameKey(name, known, given);
@@ -118,7 +125,7 @@ export class PartitionedStreams {
     return Array.from({ length: known.count }, (_, index) => toPartition(given, { ...known, index }));
   }
 
-  /** Makes the first partition of a new stream. `complete` makes the others. */
+  /** Creates the first partition of a new stream. `complete` creates the others. */
   async begin(group: string, given: KeptDefinition, count: number): Promise<void> {
     checkGroupName(group);
     checkPartitioned(given, given.keyAfter);
@@ -137,7 +144,7 @@ export class PartitionedStreams {
     );
   }
 
-  /** Makes the partitions that no node has. */
+  /** Creates the partitions that no node has. */
   async complete(group: string): Promise<void> {
     const [first] = this.find(group);
     if (first === undefined) return;
@@ -145,18 +152,19 @@ export class PartitionedStreams {
     await finishAll(missing.map((partition) => this.#single.create(...partition)));
   }
 
-  /** See `NodeStreams.forgetRemoved`. */
+  /** Applies `NodeStreams.forgetRemoved` to each partition. */
   async forgetRemoved(group: string): Promise<void> {
     await Promise.all(this.find(group).map(({ name }) => this.#single.forgetRemoved(name)));
   }
 
   async remove(group: string): Promise<void> {
-    // A partition that is left would make the others again.
+    // All partitions must be known, because one that survives would recreate the others.
     const missing = this.isBeingRemoved(group) ? [] : this.findMissing(group);
     await finishAll(missing.map((one) => this.#single.checkKnown(one)));
     const known = this.find(group);
     const marked = known.find(isMarked) ?? known.find(({ place }) => place.present);
-    // A marked partition may return after a long time, when another stream has the name.
+    // Remove only partitions created before the mark. A marked partition may return much later, when another stream has
+    // the name.
     const removedMs = marked?.partition.removedMs ?? Math.max(...known.map(({ place }) => place.createdMs));
     if (marked !== undefined && !isMarked(marked)) await this.#mark(marked, removedMs);
     const others = known.filter((one) => one !== marked && one.place.createdMs <= removedMs);
@@ -168,7 +176,7 @@ export class PartitionedStreams {
     try {
       await this.#single.change(name, { ...place.definition, partition: { ...partition, removedMs } });
     } catch (error) {
-      // A removal is the way to free a full disk.
+      // Continue without the mark on a disk error, because a removal is the way to free a full disk.
       if (!isDiskError(error) && readField(error, 'code') !== 'not-found') throw error;
     }
   }
@@ -177,7 +185,7 @@ export class PartitionedStreams {
     try {
       await this.#single.remove(name);
     } catch (error) {
-      // Another node removes the stream too.
+      // Another node may be removing the stream concurrently.
       if (readField(error, 'code') !== 'not-found') throw error;
     }
   }
@@ -186,7 +194,7 @@ export class PartitionedStreams {
     return names.flatMap((name) => partitionOf(this.#parts.local?.definitionOf(name) ?? {})?.group ?? []);
   }
 
-  /** The timer runs only while this node leads a partition. */
+  /** Schedules a repair. The timer runs only while this node leads a partition. */
   #planRepair(names: readonly string[]): void {
     const { clock } = this.#parts;
     if (this.#unlisten === undefined || this.#findGroups(names).length === 0) return;
@@ -210,7 +218,10 @@ export class PartitionedStreams {
     this.#planRepair(local?.names() ?? []);
   }
 
-  /** The leader of the marked partition acts, or else that of the first one. */
+  /**
+   * Finishes an interrupted creation or removal. Only one node does so: the leader of the marked partition, or else of
+   * the first available one.
+   */
   async #repair(group: string): Promise<void> {
     const known = this.find(group);
     const marked = known.find(isMarked);
@@ -224,7 +235,10 @@ export class PartitionedStreams {
   }
 }
 
-/** The leader of a new partition. Those of one stream go round robin, and streams begin at different nodes. */
+/**
+ * Chooses the leader of a new partition. The partitions of one stream are assigned round robin, starting at a node that
+ * depends on the stream's name.
+ */
 export function chooseFirstLeader({ group, index }: Partition, nodes: readonly string[]): string | undefined {
   return nodes.toSorted()[(hashText(group) + index) % nodes.length];
 }
@@ -240,7 +254,7 @@ function toPartition(
   return [partitionName(partition.group, partition.index), { ...given, partition }];
 }
 
-/** Like `Promise.all`, but rejects only when nothing runs any more. */
+/** Like `Promise.all`, but rejects only after all promises have settled. */
 async function finishAll(all: readonly Promise<unknown>[]): Promise<void> {
   for (const result of await Promise.allSettled(all)) if (result.status === 'rejected') throw result.reason;
 }

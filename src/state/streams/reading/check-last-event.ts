@@ -18,8 +18,8 @@ export function checkAfter({ after, from }: ReadOptions): void {
 }
 
 /**
- * The gap of a reader whose last event is not at its sequence any more. Nobody knows where the two histories part, so it begins at 1. A record
- * that is deleted or damaged proves nothing.
+ * Returns a `merged` gap if the reader's last event is no longer at its sequence. The fork of the two histories is
+ * unknown, so the gap begins at 1. A deleted or corrupt record proves nothing, and yields no gap.
  */
 export async function findMergeGap(host: StreamHost, stream: string, last: LastEvent): Promise<StreamGap | undefined> {
   const { sequence, timeMs } = last;

@@ -1,10 +1,13 @@
 import type { LogBatch, RecordBatch } from '../../../io/storage/log.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 
-/** Values can take 300 times their bytes once they are decoded, so a reader decodes no more than this at once, or one larger record. */
+/**
+ * Maximum stored bytes that a reader decodes in one step, unless a single record is larger. Decoded values can take 300
+ * times their stored size.
+ */
 export const pieceBytes = 32_768;
 
-/** Yields the batches in their order, in pieces that a reader decodes at once. */
+/** Regroups batches, in order, into slices of at most `pieceBytes`, each of which a reader decodes in one step. */
 export function* batchesToPieces(batches: readonly LogBatch[]): Generator<readonly LogBatch[], undefined> {
   let piece: LogBatch[] = [];
   let bytes = 0;
@@ -24,17 +27,20 @@ export function* batchesToPieces(batches: readonly LogBatch[]): Generator<readon
   return undefined;
 }
 
-/** The stored bytes of a piece. */
+/** The stored bytes of the records in these batches. */
 export function countBytes(piece: readonly LogBatch[]): number {
   return piece.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
 }
 
-/** Cuts a batch without a copy, into parts of at most `countMax` records. Only a part with a single record has more than `bytesMax`, if marks of removed records are not counted. */
+/**
+ * Splits a batch without copying, into parts of at most `countMax` records. Only a part with a single record exceeds
+ * `bytesMax`, not counting the marks of removed records.
+ */
 export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infinity): readonly RecordBatch[] {
   return batch.body.length <= bytesMax && batch.count <= countMax ? [batch] : [...eachPart(batch, bytesMax, countMax)];
 }
 
-/** Yields the pieces, and cuts each into single records if `isTight` is true when it is reached. */
+/** Yields the slices, but splits each into single records if `isTight` is true when it is reached. */
 export function* toSmallerPieces(
   pieces: Iterable<readonly LogBatch[]>,
   capacity: { readonly isTight: boolean },

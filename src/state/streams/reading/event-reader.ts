@@ -13,28 +13,31 @@ const undecodable = Symbol('undecodable');
 /** Decodes the values of records. */
 export type ValueDecoder = Pick<LaneDecoder, 'decode' | 'decodeInSlices'>;
 
-/** Makes events of records. One reader for each reading: it remembers what repeats. */
+/** Decodes records into events. Use one instance per reading, because it caches data that repeats between records. */
 export class EventReader {
   readonly #decoder: ValueDecoder;
   readonly #ifUndecodable: 'throw' | 'gap';
   readonly #heads: Pick<RecordHeadReader, 'read'>;
   readonly #cursor = new RecordCursor();
-  /** What `prepare` has decoded. */
+  /** The value that `prepare` has decoded ahead. */
   #prepared: { readonly sequence: number; readonly value: unknown } | undefined;
 
-  /** Without `readsHeads`, the events have no source, headers, id, key and edge. */
+  /** If `readsHeads` is false, heads are not decoded, so the events have no source, headers, id, key or edge. */
   constructor(decoder: ValueDecoder, ifUndecodable: 'throw' | 'gap' = 'throw', readsHeads = true) {
     this.#heads = readsHeads ? new RecordHeadReader() : { read: readMissedHead };
     this.#ifUndecodable = ifUndecodable;
     this.#decoder = decoder;
   }
 
-  /** The stored size of the value of the event that is being passed on. */
+  /** The stored size of the current event's value, valid during `onEvent`. */
   get valueBytes(): number {
     return this.#cursor.valueEnd - this.#cursor.valueStart;
   }
 
-  /** Decodes the one record of a large piece with pauses. `read` MUST get the same piece next. It ends early without `isWanted`, so that others do not wait. */
+  /**
+   * Decodes the single large record of `piece` incrementally. The next `read` MUST get the same batches. It stops early
+   * once `isWanted` returns false, so that other readers do not wait.
+   */
   *prepare(piece: readonly LogBatch[], isWanted: () => boolean): Sliced<void> {
     const batch = piece.find(({ kind }) => kind === 'records');
     const work = batch === undefined ? undefined : this.#prepare(batch);
@@ -61,7 +64,7 @@ export class EventReader {
     }
   }
 
-  /** Passes the events and the gaps of a batch on, in order. */
+  /** Passes the events and gaps of a batch to the callbacks, in order. */
   read(batch: LogBatch, onEvent: (event: StreamEvent) => void, onGap: (gap: StreamGap) => void): void {
     if (batch.kind === 'gap') {
       onGap({ from: batch.first, to: batch.next, reason: batch.reason });

@@ -2,10 +2,13 @@ import type { LogBatch } from '../../../io/storage/log.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
 
-/** The headers of a gap during which acknowledgements waited for the stream, so that it lacks no acknowledged event. */
+/**
+ * Headers that mark a gap during which acknowledgements waited for the stream. No acknowledged event is missing in such
+ * a gap.
+ */
 export const heldGapHeaders = { acknowledgements: 'held' } as const;
 
-/** The sequences of such gaps in a batch. */
+/** Returns the sequences of the gaps in a batch that have `heldGapHeaders`. */
 export function findHeldGaps(batch: LogBatch): ReadonlySet<number> {
   const held = new Set<number>();
   if (batch.kind === 'gap') return held;

@@ -1,9 +1,9 @@
 import type { Log, RecordBatch } from '../../../io/storage/log.js';
 
-/** Bytes that a scan takes from the disk at once. */
+/** Maximum bytes of one read during a scan. */
 const scanBytes = 1024 * 1024;
 
-/** Passes all batches that a log has now, from a sequence on, to `see`. */
+/** Calls `see` for each batch of records from `from` to the current end of the log. */
 export async function scanLog(
   log: Pick<Log, 'end' | 'read'>,
   from: number,

@@ -8,10 +8,10 @@ import type { StreamCounts } from '../stream-counts.js';
 import type { NewestPerTopic } from './newest-per-topic.js';
 import { TopicFilter } from '../topic-filter.js';
 
-/** Bytes of one chunk, as far as a single record is not larger. */
+/** Maximum bytes of one chunk, unless a single record is larger. */
 export const chunkBytes: number = 256 * 1024;
 
-/** Returns the sequence that a start point means now. */
+/** Resolves a start point to a sequence. */
 export function findStart(log: Log, from: StartPoint): number | Promise<number> {
   if (from.kind === 'start') return log.first;
   if (from.kind === 'new') return log.next;
@@ -27,23 +27,25 @@ export function createFilter(
   return new TopicFilter(patterns ?? ['/**'], newest);
 }
 
-/** What a source knows of the stream that it reads. */
 export interface SourceParts {
-  /** For streams that keep only the newest records of each topic. */
+  /** Set for streams that retain only the newest records of each topic. */
   readonly newest?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
   /**
-   * Syncs the log before each chunk, for readers that copy it. After a power failure, the sequence of a lost record goes to another one, which the
-   * copy would take for a repetition.
+   * Syncs the log before each chunk, for readers that copy it. After a power failure the sequence of a lost record is
+   * reused, and such a reader would mistake the new record for a duplicate.
    */
   readonly syncs?: boolean;
-  /** For readers that copy the log: a record comes only when its life is stored. Else it could come again under another one. */
+  /**
+   * The generations of the log, for readers that copy it. A record is returned only when its generation is stored, or
+   * it could be read again under another one.
+   */
   readonly lives?: LogLives | undefined;
-  /** Says why the log was closed. Without it, a source that follows the log just ends. */
+  /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
   readonly endError?: () => Error | undefined;
 }
 
-/** Reads a log in chunks, and leaves out the topics that the reader did not ask for. */
+/** Reads a log in chunks, and skips the topics that the reader did not request. */
 export class LogSource implements ChunkSource {
   readonly #log: Log;
   readonly #request: ReadRequest;
@@ -76,7 +78,7 @@ export class LogSource implements ChunkSource {
       if (batches.length === 0) return this.#end();
       const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
       this.#counts?.addRead(chosen);
-      // A reader of rare topics passes many chunks without a match; it hears nothing until there is one.
+      // A reader of rare topics passes many chunks without a match. It gets nothing until there is one.
       const isNew = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!isNew) continue;
       if (this.#syncs) await this.#log.stored('synced');

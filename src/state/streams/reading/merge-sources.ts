@@ -1,9 +1,9 @@
 import type { StreamDefinition } from '../api.js';
 
 /**
- * Returns the streams that a definition collects from one place, each with its patterns; `undefined` means every topic. `edge` is that of the
- * sources: an edge, `hub`, or `undefined` for this cluster. A stream that several sources name is collected once, or they would skip each
- * other's records.
+ * Returns the streams that a definition collects from one location, each with its patterns; `undefined` means every
+ * topic. `edge` selects the location: an edge, `hub`, or `undefined` for this cluster. Sources that name the same
+ * stream are merged, because they would otherwise skip each other's records.
  */
 export function mergeSources(
   { sources = [] }: StreamDefinition,

@@ -3,30 +3,34 @@ import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored } from '../stream-index.js';
 
-/** What a stream keeps that has only the newest records of each topic. */
+/** A summary of the records that a stream with `eventsPerTopic` retains. */
 export interface KeptRecords {
-  /** Everything before it can be deleted. */
+  /** The oldest retained sequence. All records before it can be deleted. */
   readonly oldest: number;
   readonly count: number;
 }
 
-/** A list that grows gets space for 16 more numbers, and for half of its length. */
+/**
+ * Estimates the heap bytes of an array of sequences. A growing array reserves 16 more slots, plus half of its length.
+ */
 function weighList(length: number): number {
   return length === 1 ? 56 : 184 + 12 * length;
 }
 
 /**
- * The newest records of each topic, for streams that keep only those. If the heap has no space for a topic, all its records count as kept until
- * it has got enough new ones.
+ * An index of the newest records of each topic, for streams that retain only those. If a topic is evicted to free heap,
+ * all its records count as retained until it has enough new ones.
  */
 export class NewestPerTopic {
   readonly #log: Log;
   readonly #max: number;
-  /** Sequences of the kept records, the oldest first. */
+  /** The sequences of each topic's retained records, oldest first. */
   readonly #kept: IndexTable<number[]>;
+  /** The oldest retained sequence of any evicted topic. */
   #oldestForgotten = Infinity;
+  /** Number of calls of `doubt`. A change makes a running scan start again. */
   #doubts = 0;
-  /** False until the log was read. All records count as kept until then. */
+  /** False until the log has been scanned. Until then, all records count as retained. */
   #isComplete = false;
   #loading: Promise<void> | undefined;
 
@@ -44,7 +48,7 @@ export class NewestPerTopic {
     });
   }
 
-  /** Reads the log, unless that was done. */
+  /** Scans the log, unless the index is already complete. */
   load(): Promise<void> {
     if (this.#isComplete) return Promise.resolve();
     this.#loading ??= this.#load().finally(() => {
@@ -53,7 +57,7 @@ export class NewestPerTopic {
     return this.#loading;
   }
 
-  /** Records were counted that the log could not store. The log must be read again. */
+  /** Invalidates the index, because it includes records that the log failed to store. The log must be scanned again. */
   doubt(): void {
     this.#kept.clear();
     this.#oldestForgotten = Infinity;
@@ -86,7 +90,7 @@ export class NewestPerTopic {
     return kept === undefined || kept.length < this.#max || sequence >= (kept[0] ?? 0);
   }
 
-  /** Gives its space in the heap back. */
+  /** Returns the index's share of the heap. */
   release(): void {
     this.#kept.release();
   }
@@ -103,7 +107,7 @@ export class NewestPerTopic {
 
   async #load(): Promise<void> {
     let read: number | undefined;
-    // A fault while the log is read makes it begin again.
+    // Restart the scan if the index was invalidated meanwhile.
     while (read !== this.#doubts) {
       read = this.#doubts;
       await readStored(this.#log, () => this.#log.first, this);

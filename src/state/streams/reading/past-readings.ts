@@ -2,7 +2,7 @@ import type { StreamGap } from '../api.js';
 import { findLifeFork, type Life } from '../lives/log-lives.js';
 import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
 
-/** What one reading has got, and from which history. */
+/** The range of sequences that one reading has returned, and the log generations (`lives`) from which they came. */
 interface PastReading {
   readonly lives: readonly Life[];
   readonly first: number;
@@ -12,13 +12,16 @@ interface PastReading {
 const readingsMax = 64;
 
 /**
- * The last readings of a stream whose halves can merge. A reader that goes on from the next sequence may now ask the other half, which has other
- * records before that sequence.
+ * Remembers the recent readings of a stream that can be merged after a partition. A reader that continues from its next
+ * sequence may now reach the other side, which has different records before that sequence.
  */
 export class PastReadings {
   readonly #readings: PastReading[] = [];
 
-  /** Begins a reading, and tells of the records that it leaves out in this way. */
+  /**
+   * Opens a reading. If it continues an earlier one from a different history, reports the records that it thereby skips
+   * as a `merged` gap.
+   */
   async open(host: StreamHost, request: ReadRequest, onGap: (gap: StreamGap) => void): Promise<ChunkSource> {
     const { lives } = await host.sourceInfo(request.stream);
     if (lives === undefined) return host.read(request);

@@ -14,7 +14,7 @@ export class PendingSource implements ChunkSource {
   async next(): Promise<Chunk | undefined> {
     this.#source ??= await this.#open();
     if (!this.#isClosed) return this.#source.next();
-    // It was closed while it was opened.
+    // `close` was called while the source was being opened.
     this.#source.close();
     return undefined;
   }

@@ -6,14 +6,18 @@ import type { LogBatch } from '../../../io/storage/log.js';
 import { countBytes, pieceBytes } from './cut-batches.js';
 import type { EventReader } from './event-reader.js';
 
-/** The stored bytes that are decoded in one turn, in which their values are often encoded again too. A larger record is decoded in slices. */
+/**
+ * Stored bytes that may be decoded in one turn of the event loop, in which the values are often encoded again too. A
+ * larger record is decoded incrementally.
+ */
 export const turnBytes = 65_536;
-/** The heap that one stored byte takes after decoding, if it is an empty object. */
+/** Heap bytes per stored byte after decoding, for a value that consists of empty objects. */
 const decodedFactor = 64;
 
 /**
- * Keeps the readings of one node from decoding together. A value reaches its reader in the turn in which its decoding ends, and is counted or
- * refused there. So one large record is decoded at a time, and while many readers hold pieces, further ones take single records.
+ * Limits how much the readings of one node decode concurrently. A value reaches its reader in the turn in which its
+ * decoding ends, and only there is it counted or refused. Large records are therefore decoded one at a time, and while
+ * readers hold many decoded events (`isTight`), they decode single records.
  */
 export class ReadingCapacity {
   readonly #budget: TurnBudget;
@@ -31,23 +35,26 @@ export class ReadingCapacity {
     return this.#heldBytes > this.#heldBytesMax;
   }
 
-  /** Returns a promise if a piece of this size must wait for a later turn. */
+  /** Returns a promise if decoding this many bytes must wait for a later turn. */
   findTurn(bytes: number): Promise<void> | undefined {
     if (bytes === 0 || this.#budget.take(bytes)) return undefined;
     return this.#budget.runLater(bytes, () => undefined);
   }
 
-  /** Decodes a large record in slices, after those of other readers. */
+  /** Decodes a large record incrementally, after those of other readers. */
   decodeLarge(work: Sliced<void>): Promise<void> {
     return this.#large.run(work);
   }
 
-  /** Returns a promise if the piece is a large record. The reader has decoded it by then, see `EventReader.prepare`. */
+  /** If `piece` is a large record, returns a promise that resolves when `EventReader.prepare` has decoded it. */
   prepareLarge(reader: EventReader, piece: readonly LogBatch[], isWanted: () => boolean): Promise<void> | undefined {
     return countBytes(piece) > turnBytes ? this.decodeLarge(reader.prepare(piece, isWanted)) : undefined;
   }
 
-  /** A reader holds a piece of the size `bytes` in place of one of the size `before`. A large record is a piece alone, and nothing is decoded ahead of it. */
+  /**
+   * Records that a reader now holds `bytes` of records instead of `before`. A large record counts as 0, because it is
+   * decoded alone and nothing is decoded ahead of it.
+   */
   replace(before: number, bytes: number): void {
     this.#heldBytes += (bytes > pieceBytes ? 0 : bytes) - (before > pieceBytes ? 0 : before);
   }

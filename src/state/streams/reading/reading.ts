@@ -9,18 +9,20 @@ import type { ReadingCapacity } from './reading-capacity.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
 
-/** What a reading is made of. */
 export interface ReadingParts {
   readonly open: () => ChunkSource;
   readonly newReader: () => EventReader;
   readonly convert?: EventConversion | undefined;
-  /** A method, so that it takes the handler of `ReadOptions`. With `convert`, that handler comes from `defineEvent`, and takes both kinds. */
+  /**
+   * Declared as a method, so that it accepts the handler of `ReadOptions`. With `convert`, that handler comes from
+   * `defineEvent`, and takes both kinds.
+   */
   onGap(this: void, gap: StreamGap | RefusedEvent): void;
   readonly signal: AbortSignal | undefined;
   readonly capacity: ReadingCapacity | undefined;
 }
 
-/** The events of a stream; see `StreamReading`. */
+/** Implements `StreamReading`. Each iteration or subscription opens its own source. */
 export class Reading implements StreamReading {
   readonly #parts: ReadingParts;
 
@@ -47,7 +49,7 @@ export class Reading implements StreamReading {
   }
 }
 
-/** Holds the events of one piece of a chunk at most. */
+/** Iterates over the events of a source. It decodes each chunk in slices, and holds the events of at most one slice. */
 class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #parts: ReadingParts;
   readonly #source: ChunkSource;
@@ -55,7 +57,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #stop = (): void => this.close();
   #events: StreamEvent[] = [];
   #pieces: Iterator<readonly LogBatch[], undefined> | undefined;
-  /** The stored size of the events. */
+  /** The stored size of `#events`. */
   #heldBytes = 0;
   #at = 0;
   #isClosed = false;
@@ -103,13 +105,13 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     try {
       return (await this.#load()) ? await this.next() : { done: true, value: undefined };
     } catch (error) {
-      // A loop does not close an iterator that has thrown.
+      // A `for await` loop does not close an iterator that has thrown.
       this.close();
       throw error;
     }
   }
 
-  /** Replaces the events by those of the next piece, and skips pieces without events. Returns false at the end. */
+  /** Replaces `#events` with those of the next slice that has any. Returns false at the end. */
   async #load(): Promise<boolean> {
     for (;;) {
       this.#hold([], 0);
@@ -134,7 +136,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     }
   }
 
-  /** Returns false for an event that has become a gap. */
+  /** Applies `convert`. Returns false, and reports a gap, if that rejects the event. */
   #convert(event: StreamEvent): boolean {
     const { convert, onGap } = this.#parts;
     if (convert === undefined) return true;
@@ -149,7 +151,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   }
 
   #hold(events: StreamEvent[], bytes: number): void {
-    // `onGap` may have closed the reading, and then nothing would give the capacity back.
+    // `onGap` may have closed the reading, and then nothing would release the capacity.
     const heldBytes = this.#isClosed ? 0 : bytes;
     this.#parts.capacity?.replace(this.#heldBytes, heldBytes);
     this.#heldBytes = heldBytes;

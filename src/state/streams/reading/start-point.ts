@@ -11,7 +11,7 @@ export type StartPoint =
 
 const todo = "give 'start', 'new', { sequence } or { time }";
 
-/** Checks where reading begins. Throws `invalid-options`. */
+/** Validates and converts the option `from`. Throws `invalid-options`. */
 export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint {
   if (from === 'start' || from === 'new') return { kind: from };
   checkObject('from', todo, from);
@@ -27,7 +27,7 @@ export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint
   return { kind: 'time', timeMs };
 }
 
-/** Checks the patterns that a reader wants; `undefined` means all. Throws `invalid-topic`. */
+/** Validates the option `topics`; `undefined` means all topics. Throws `invalid-topic`. */
 export function toPatterns(topics: ReadOptions['topics']): readonly string[] | undefined {
   if (topics === undefined) return undefined;
   const patterns = typeof topics === 'string' ? [topics] : topics;

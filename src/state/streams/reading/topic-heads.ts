@@ -4,20 +4,26 @@ import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
 
-/** The size of the filter as a part of the full table. It errs for one topic in 1,000 when about ten such tables are forgotten. */
+/**
+ * Size of the Bloom filter as a fraction of the full table. It has one false positive in 1,000 when about ten such
+ * tables have been evicted.
+ */
 const filterShare = 1 / 6;
 
-/** The newest record of each topic. A topic that had no capacity in the heap is looked up in the log, so each answer is exact. */
+/**
+ * An index of the newest sequence of each topic, for appends with `expect`. A topic that was evicted from the heap is
+ * looked up in the log, so every result is exact.
+ */
 export class TopicHeads implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #log: Log;
   readonly #sequences: IndexTable<number>;
-  /** With it, a new topic needs no look-up. */
+  /** Bloom filter of the evicted topics, so that a new topic needs no look-up. */
   #forgotten: BloomFilter | undefined;
   #newestForgotten = 0;
-  /** Topics of waiting records, for the next look-up. */
+  /** The topics of waiting records, which the next look-up will search for. */
   #wanted: Map<string, number> | undefined;
-  /** The topics of the last look-up. They stay until the next one. */
+  /** The results of the last look-up. They stay until the next one. */
   #found: Map<string, number> | undefined;
 
   constructor(log: Log, place: IndexPlace) {
@@ -29,7 +35,10 @@ export class TopicHeads implements StreamIndex {
     this.ready = readStored(log, () => log.first, this);
   }
 
-  /** Returns true if `get` cannot tell whether the topic has a record after `expect`. The next `lookUp` then includes the topic. */
+  /**
+   * Returns true if `get` cannot determine whether the topic has a record after `expect`. The next `lookUp` then
+   * includes the topic.
+   */
   ask(topic: string, expect: number): boolean {
     if (this.#newestForgotten <= expect || this.#newestForgotten < this.#log.first) return false;
     const key = shortenKey(topic);
@@ -38,7 +47,7 @@ export class TopicHeads implements StreamIndex {
     return true;
   }
 
-  /** Reads the log once for all topics that were asked for. `get` MUST wait for it. */
+  /** Scans the log once for all topics that `ask` has queued. `get` MUST wait for the scan. */
   lookUp(): Promise<void> {
     this.#found = this.#wanted;
     this.#wanted = undefined;
@@ -46,7 +55,7 @@ export class TopicHeads implements StreamIndex {
     return readStored(this.#log, () => this.#log.first, { add });
   }
 
-  /** 0 without a record. */
+  /** Returns the newest sequence of a topic, or 0 if it has no record. */
   get(topic: string): number {
     return this.#find(shortenKey(topic)) ?? 0;
   }
@@ -56,7 +65,7 @@ export class TopicHeads implements StreamIndex {
     this.#noteFound(key, sequence);
     const known = this.#sequences.get(key);
     if (known !== undefined) return this.#sequences.replace(key, Math.max(known, sequence));
-    // While the log is read, a newer record of this topic may have been appended and forgotten.
+    // During the initial scan, a newer record of this topic may already have been appended and evicted.
     if (sequence < this.#newestForgotten && this.#forgotten?.mayHave(key) === true) return;
     this.#sequences.add(key, sequence);
   }
