@@ -15,7 +15,7 @@ export interface AbortHandler {
   handleEvent(): void;
 }
 
-/** Calls the listener when the signal is aborted; at once if it is aborted already. */
+/** Calls the listener when the signal is aborted, or synchronously if it already is. */
 export function onAbort(signal: AbortSource, listener: (reason: ClusterError) => void): Unlisten {
   const own = new AbortListener(signal);
   own.start((reason) => listener(ClusterError.from(reason, 'cancelled')));
@@ -30,8 +30,8 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSource): Prom
 }
 
 /**
- * Listens to an AbortSignal together with others: however many there are, the signal has one event listener. With a listener for each
- * call, Node warns of a memory leak at the eleventh, and each further one takes longer to add.
+ * A listener of an AbortSignal that shares one event listener with all others on that signal. With an event listener
+ * for each call, Node warns of a memory leak at the eleventh, and each further one takes longer to add.
  */
 export class AbortListener implements Live<AbortListener> {
   liveNext: AbortListener | undefined;
@@ -44,7 +44,7 @@ export class AbortListener implements Live<AbortListener> {
     this.#signal = signal;
   }
 
-  /** Calls `listener` once when the signal is aborted; at once when it is aborted already. */
+  /** Calls `listener` once when the signal is aborted, or synchronously if it already is. */
   start(listener: (reason: unknown) => void): void {
     if (this.#signal.aborted) {
       listener(this.#signal.reason);
@@ -61,13 +61,16 @@ export class AbortListener implements Live<AbortListener> {
     if (this.isLive) sharedListeners.get(this.#signal)?.delete(this);
   }
 
-  /** For the shared listener: the signal is aborted. */
+  /** Called by the shared listener when the signal is aborted. */
   abort(reason: unknown): void {
     this.#onAbort?.(reason);
   }
 }
 
-/** The one event listener of a signal. It ends with its last listener, because only a full garbage collection frees a weak entry whose value refers to its key. */
+/**
+ * The single event listener of a signal. It is removed with its last `AbortListener`, because only a full garbage
+ * collection frees a `WeakMap` entry whose value refers to its key.
+ */
 class SharedListener implements AbortHandler {
   readonly #signal: AbortSource;
   readonly #listeners = new LiveList<AbortListener>();
@@ -91,7 +94,7 @@ class SharedListener implements AbortHandler {
   handleEvent(): void {
     const { reason } = this.#signal;
     for (const listener of this.#listeners.all()) {
-      // An earlier one may have stopped it.
+      // An earlier listener may have stopped this one.
       if (!listener.isLive) continue;
       this.delete(listener);
       listener.abort(reason);

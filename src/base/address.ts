@@ -18,7 +18,7 @@ export function findAddress(text: string, defaultPort?: number): Address | undef
   return port === undefined || port > 65_535 || host === '' ? undefined : { host, port };
 }
 
-/** Says whether an address can only be reached from this machine. */
+/** True if the host can be reached only from this machine. */
 export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(?:\.\d{1,3}){3}$/.test(host);
 }

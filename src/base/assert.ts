@@ -10,14 +10,17 @@ export interface InvariantWatch {
 
 let watch: InvariantWatch | undefined;
 
-/** For the simulator. It replaces the previous watch, because one simulation runs at a time. */
+/**
+ * Lets the simulator observe failed invariants. It replaces the previous watch, because one simulation runs at a time.
+ */
 export function watchInvariants(next: InvariantWatch): void {
   watch = next;
 }
 
 /**
- * An `assert` for the state of a protocol, which no caller, peer or disk can make fail. Drivers catch errors and retry, so it also tells the
- * simulator. `assert` does not, because a simulated program may misuse an API and handle the error.
+ * An `assert` for the state of a protocol, which no caller, peer or disk can make fail. Drivers catch errors and retry,
+ * so it also notifies the simulator. `assert` does not, because a simulated program may misuse an API and handle the
+ * error.
  */
 export function invariant(condition: boolean, expected: string): asserts condition {
   if (condition) return;
@@ -26,7 +29,7 @@ export function invariant(condition: boolean, expected: string): asserts conditi
   throw error;
 }
 
-/** Returns the value, or throws when it is missing although the program says that it cannot be. */
+/** Returns a value that must be defined, and throws if it is `undefined`. */
 export function must<T>(value: T | undefined, expected: string): T {
   if (value === undefined) throw new TypeError(`Expected ${expected}`);
   return value;

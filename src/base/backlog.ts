@@ -1,16 +1,19 @@
 import { ClusterError } from './errors.js';
 
-/** Counts the size of the work that each owner has waiting. */
+/** Tracks the total size of each owner's pending work. */
 export class Backlog {
   readonly #sizes = new Map<string, number>();
   readonly #refusal: string;
 
-  /** `refusal` is the message for an owner that has too much. */
+  /** `refusal` is the error message for an owner that exceeds its limit. */
   constructor(refusal: string) {
     this.#refusal = refusal;
   }
 
-  /** Counts work until the returned function is called, once. Throws `overloaded` beyond `most`, unless the owner has no other work. */
+  /**
+   * Counts work until the returned function is called, which must happen once. Throws `overloaded` if the owner's total
+   * would exceed `most`, unless it has no other work.
+   */
   add(owner: string, size: number, most: number): () => void {
     const before = this.#sizes.get(owner) ?? 0;
     if (before > 0 && before + size > most) throw new ClusterError('overloaded', this.#refusal);

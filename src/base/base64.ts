@@ -1,7 +1,7 @@
 declare function atob(base64: string): string;
 declare function btoa(binary: string): string;
 
-/** Decodes Base64. Throws if the text is not Base64. */
+/** Decodes Base64. Throws if the string is not Base64. */
 export function base64ToBytes(base64: string): Uint8Array {
   const binary = atob(base64);
   const bytes = new Uint8Array(binary.length);

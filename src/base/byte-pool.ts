@@ -1,10 +1,16 @@
 import { ByteWriter } from './bytes.js';
 
-/** Memory for short-lived messages. Many share one buffer, because a buffer of its own costs more than writing a small message. */
+/**
+ * An arena for short-lived messages. Many share one buffer, because allocating a buffer costs more than writing a small
+ * message.
+ */
 export class BytePool {
   #writer = new ByteWriter(0);
   #start = 0;
-  /** The memory of the writer. A view is made faster from it than by `subarray`. */
+  /**
+   * The writer's buffer, with its `ArrayBuffer` cached in `#memory`. Creating a view from that is faster than
+   * `subarray`.
+   */
   #bytes = this.#writer.buffer;
   #memory = this.#bytes.buffer;
 
@@ -17,7 +23,7 @@ export class BytePool {
     return this.#writer;
   }
 
-  /** The message. Its bytes never change. */
+  /** Ends the message and returns it. Its bytes never change. */
   end(): Uint8Array {
     const { buffer, length } = this.#writer;
     if (buffer.length > bufferBytes) this.#writer = new ByteWriter(0);

@@ -1,6 +1,6 @@
 import { sliceToText, textInto } from './text.js';
 
-/** Code that keeps memory for its next value keeps no more than this. A link can be idle for days after one large value. */
+/** Largest buffer that code may retain for reuse. A link can be idle for days after one large value. */
 export const keptBytesMax = 1_048_576;
 
 /**
@@ -62,7 +62,7 @@ export class ByteWriter {
     else this.#longVarint(value);
   }
 
-  /** Not a part of `varint`, which V8 then inlines. */
+  /** Separate from `varint`, so that V8 can inline that. */
   #longVarint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) refuseVarint(value);
     this.#reserve(8);
@@ -82,7 +82,8 @@ export class ByteWriter {
 
   /** Varint length, then UTF-8. */
   text(value: string): void {
-    // UTF-8 takes at most three bytes for a UTF-16 unit. The length is only known afterwards; if it needs more bytes, the text is moved.
+    // UTF-8 takes at most three bytes per UTF-16 unit. The length is known only afterwards, so the string is moved if
+    // its length needs more than one byte.
     this.#reserve(value.length * 3 + 8);
     if (value.length <= 40 && this.#ascii(value)) return;
     const lengthAt = this.#length;
@@ -105,8 +106,8 @@ export class ByteWriter {
   }
 
   /**
-   * For callers that store bytes themselves: makes space for `maxBytes` and returns the offset in `buffer` to begin at. They MUST call
-   * `close` with the end.
+   * For callers that write into `buffer` directly: reserves `maxBytes` and returns the offset to begin at. They MUST
+   * call `close` with the end offset.
    */
   open(maxBytes: number): number {
     this.#reserve(maxBytes);
@@ -144,7 +145,7 @@ export class ByteWriter {
     this.#bytes.copyWithin(start + more, start, this.#length);
     this.#length = start - 2;
     this.varint(length);
-    // The length may take fewer bytes than were reserved; the block begins right behind it.
+    // The length may take fewer bytes than were reserved, so move the block directly behind it.
     if (this.#length < start + more) this.#bytes.copyWithin(this.#length, start + more, start + more + length);
     this.#length += length;
   }
@@ -180,7 +181,7 @@ export class ByteWriter {
     return bytes;
   }
 
-  /** For a short text a loop is faster than the encoder. Returns false if the text is not ASCII. */
+  /** Fast path for a short string, for which a loop beats the encoder. Returns false if the string is not ASCII. */
   #ascii(value: string): boolean {
     const bytes = this.#bytes;
     let at = this.#length;
@@ -199,7 +200,7 @@ export class ByteWriter {
     if (needed > this.#bytes.length) this.#grow(needed);
   }
 
-  /** Not a part of `#reserve`, which V8 inlines into each write. */
+  /** Separate from `#reserve`, which V8 inlines into each write. */
   #grow(needed: number): void {
     const grown = new Uint8Array(Math.max(needed + spareBytes, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#length));
@@ -207,7 +208,10 @@ export class ByteWriter {
   }
 }
 
-/** A few bytes follow most long values. Without space for them, the writer would double its memory and copy the value again. */
+/**
+ * Extra capacity when growing. A few bytes follow most long values, and without space for them the writer would double
+ * its memory and copy the value again.
+ */
 const spareBytes = 16;
 
 function refuseVarint(value: number): never {
@@ -276,7 +280,7 @@ export class ByteReader {
     return first < 0x80 ? first : this.#longVarint(first);
   }
 
-  /** Not a part of `varint`, which V8 then inlines. */
+  /** Separate from `varint`, so that V8 can inline that. */
   #longVarint(first: number): number {
     let value = first & 0x7f;
     let scale = 0x80;
@@ -294,7 +298,6 @@ export class ByteReader {
     return 0;
   }
 
-  /** Skips bytes. */
   skip(length: number): void {
     if (this.#has(length)) this.#at += length;
   }
@@ -345,7 +348,7 @@ export class ByteReader {
   }
 }
 
-/** No bytes. Shared by all. */
+/** A shared empty array. */
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
 /** Says whether two arrays have the same bytes. Not for secrets: the time depends on the content. */

@@ -1,15 +1,17 @@
 import { Listeners, type Unlisten } from './listeners.js';
 
-/** Says that work is no longer wanted. Pure modules use it in place of an AbortSignal, which is not part of the language. */
+/**
+ * Signals that work is cancelled. Pure modules use it in place of an AbortSignal, which is not part of the language.
+ */
 export interface CancelToken {
   readonly cancelled: boolean;
-  /** Why, as given to `cancel`. */
+  /** The reason that was passed to `cancel`. */
   readonly reason: unknown;
-  /** Calls `handle` once, when the work is cancelled. Calls it at once when that has happened already. */
+  /** Calls `handle` once, when the work is cancelled, or synchronously if it already is. */
   listen(handle: (reason: unknown) => void): Unlisten;
 }
 
-/** The side that cancels. A second `cancel` changes nothing. */
+/** A `CancelToken` with the method that cancels it. A second `cancel` has no effect. */
 export class CancelSource implements CancelToken {
   readonly #listeners = new Listeners<unknown>();
   #cancelled = false;

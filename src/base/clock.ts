@@ -12,15 +12,18 @@ export interface Clock {
   now(): MonotonicMs;
   /** The time of day, for display. It may jump. */
   wallMs(): WallMs;
-  /** @internal The time of the machine, if `wallMs` is that of `machineToWallMs`. */
+  /** @internal The machine's uncorrected time. Present if `wallMs` is the result of `machineToWallMs`. */
   machineMs?(): WallMs;
-  /** @internal For how long the event loop has run code, in all. Without it, code takes no time. */
+  /** @internal The total time for which the event loop has run code. If it is absent, code counts as taking no time. */
   busyMs?(): number;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
   /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */
   setSharedTimer?(at: MonotonicMs, fire: () => void): CancelTimer;
-  /** @internal True if a timer that is no longer needed may stay set: it holds no process, and no test controls the timers now. */
+  /**
+   * @internal True if a timer that is no longer needed may stay set: it does not keep the process alive, and no test
+   * controls the timers now.
+   */
   mayLeaveTimer?(): boolean;
   /**
    * Calls `run` once, after the other events of this turn of the event loop, and never inside this call. Functions of one turn run in
@@ -29,13 +32,19 @@ export interface Clock {
   afterTurn(run: () => void): void;
   /** @internal Like `afterTurn`, but `run` may come in a microtask if nothing else waits for the end of the turn by then. It keeps its place in the order. */
   afterTurnOrSooner?(run: () => void): void;
-  /** @internal Tells a simulation that work is due at this time of the wall clock, and that a timer looks for it each `lookMs`. That time is not skipped. */
+  /**
+   * @internal Notifies a simulation that work is due at `wallMs`, and that a timer polls for it every `lookMs`. The
+   * simulation does not skip that time.
+   */
   expect?(wallMs: number, lookMs: number): void;
-  /** @internal In a simulation: the same clock for long timers that need not count the time that is skipped. Any other long timer prevents skipping. */
+  /**
+   * @internal In a simulation: the same clock for long timers that may ignore skipped time. Any other long timer
+   * prevents skipping.
+   */
   readonly background?: Clock;
 }
 
-/** See `Clock.setSharedTimer`. */
+/** Calls `Clock.setSharedTimer`, or `setTimer` if the clock does not have it. */
 export function setSharedTimer(clock: Clock, at: MonotonicMs, fire: () => void): CancelTimer {
   return clock.setSharedTimer?.(at, fire) ?? clock.setTimer(at, fire);
 }

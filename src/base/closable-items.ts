@@ -8,20 +8,21 @@ interface Observer {
 }
 
 /**
- * Lets `from(items)` of RxJS close the iterator when its subscriber leaves. By itself RxJS does so only at the next item, which a quiet
- * source never has. `return()` of the iterator MUST work while a `next()` waits.
+ * Lets `from(items)` of RxJS close the iterator as soon as its subscriber unsubscribes. By itself RxJS does so only at
+ * the next item, which a quiet source may never have. The iterator's `return()` MUST work while a `next()` is pending.
  */
 export function closeOnUnsubscribe<Items extends AsyncIterable<unknown>>(items: Items): Items {
   const value = (): object => ({ subscribe: (observer: Observer) => subscribe(items, observer) });
-  // RxJS looks for the symbol only if a polyfill was loaded before it. It is not imported here, because browsers load this file.
+  // RxJS uses `Symbol.observable` only if a polyfill was loaded before it. RxJS is not imported here, because browsers
+  // load this file.
   const symbol: unknown = Reflect.get(Symbol, 'observable');
   if (typeof symbol === 'symbol') Object.defineProperty(items, symbol, { value });
   return Object.defineProperty(items, '@@observable', { value });
 }
 
 /**
- * The same for a generator, whose own `return()` waits for the next item. `closed` is cancelled before that, and the generator MUST then
- * end its wait.
+ * Like `closeOnUnsubscribe`, for a generator, whose own `return()` waits for the next item. `closed` is cancelled
+ * first, and the generator MUST then end its wait.
  */
 export function closableGenerator<Item, End>(
   generate: (closed: CancelToken) => AsyncGenerator<Item, End>,
@@ -36,7 +37,7 @@ export function closableGenerator<Item, End>(
   return closeOnUnsubscribe(items);
 }
 
-/** Begins to read the source of a `closableGenerator`, and closes it together with that. */
+/** Starts iterating over the source of a `closableGenerator`, and closes it when `closed` is cancelled. */
 export function readUntil<Item>(closed: CancelToken, source: AsyncIterable<Item>): AsyncIterable<Item> {
   const iterator = source[Symbol.asyncIterator]();
   closed.listen(() => settle(iterator.return?.()));

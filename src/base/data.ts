@@ -1,10 +1,11 @@
 /**
- * Which values are data: what every codec can carry and every node may receive. Plain objects (of no class), arrays, strings, numbers,
- * bigints, booleans, null, undefined, Date, Map, Set, ArrayBuffer, DataView and typed arrays, and nothing else.
+ * Defines which values are *data*, which every codec can carry and every node may receive: plain objects (of no class),
+ * arrays, strings, numbers, bigints, booleans, null, undefined, Date, Map, Set, ArrayBuffer, DataView and typed arrays,
+ * and nothing else.
  *
- * Objects of another realm are data too: scripts run by `node:vm` make them, and so does every Node function that a Jest test calls.
- * Codecs only know the classes of this realm, so such objects are copied first, by `toOwnData`.
- * With a `Replacer`, that copy also turns instances of classes into data.
+ * Objects of another realm are data too. Scripts run by `node:vm` create them, and so does every Node function that a
+ * Jest test calls. Codecs know only the classes of this realm, so `toOwnData` copies such objects first. With a
+ * `Replacer`, that copy also converts class instances to data.
  */
 import { isNumberList } from './collections/number-list.js';
 import { errorText } from './errors.js';
@@ -14,12 +15,15 @@ export const dataDepthMax = 64;
 
 /** The part of a value that is not data, and why. */
 export interface DataFault {
-  /** Like `readings[3].unit`; empty for the value itself. */
+  /** A path such as `readings[3].unit`; empty for the value itself. */
   readonly path: string;
   readonly why: string;
 }
 
-/** Gets each object but arrays. Returns the object itself, `notData`, or a replacement, whose parts it gets in turn. */
+/**
+ * Called for each object except arrays. Returns the object itself, `notData`, or a replacement, for whose parts it is
+ * called in turn.
+ */
 export type Replacer = (value: object) => unknown;
 
 /** Returns the first part of a value that is not data, or `undefined` when all of it is. */
@@ -51,7 +55,7 @@ export const notData: unique symbol = Symbol('not data');
 export function hasMap(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Map) return true;
-  // A loop over the keys of a typed array visits each byte, at 0.1 us each.
+  // Return early, because a loop over the keys of a typed array visits each byte, at 0.1 us each.
   if (ArrayBuffer.isView(value)) return false;
   if (Array.isArray(value) || value instanceof Set) {
     for (const item of value) if (hasMap(item)) return true;
@@ -63,12 +67,18 @@ export function hasMap(value: unknown): boolean {
 
 let checkedMapCount = 0;
 
-/** The number of times that `isData` has met a `Map`. If a check leaves it as it was, `hasMap` need not walk through the value again. */
+/**
+ * The number of times that `isData` has met a `Map`. If a check leaves it unchanged, `hasMap` need not traverse the
+ * value again.
+ */
 export function countCheckedMaps(): number {
   return checkedMapCount;
 }
 
-/** Gets the name and the number of a field, if one of them is above 1,024. It throws if its codec cannot carry the field. */
+/**
+ * Called with the name and the ordinal of a field if the name's length or the ordinal exceeds 1,024. It throws if its
+ * codec cannot carry the field.
+ */
 export type CheckWide = (name: string, count: number) => void;
 
 const wideCount = 1024;
@@ -105,7 +115,7 @@ function isDataObject(value: object, depth: number, checkWide: CheckWide | undef
 function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (value instanceof Map) {
     checkedMapCount += 1;
-    // A loop over the entries would make a list for each.
+    // Iterating over the entries would allocate an array for each.
     for (const key of value.keys()) if (!isData(key, depth, checkWide)) return false;
     for (const item of value.values()) if (!isData(item, depth, checkWide)) return false;
     return true;
@@ -129,7 +139,7 @@ function copyData(value: unknown, depth: number, replace?: Replacer): unknown {
   if (Array.isArray(value)) return copyItems(value, depth + 1, replace);
   const replaced = replace === undefined ? value : replace(value);
   if (hasOnlyFields(replaced)) return copyFields(replaced, depth + 1, replace);
-  // The added level ends an endless chain of replacements.
+  // Counting a replacement as a level ends an endless chain of replacements.
   return replaced === value ? copyBuiltIn(value, depth, replace) : copyData(replaced, depth + 1, replace);
 }
 
@@ -206,22 +216,25 @@ const typedArrays: Readonly<Record<string, TypedArrayType>> = {
   BigUint64Array,
 };
 
-/** Dates as values; the current time comes from a `Clock`. */
+/** The `Date` class, for values only. The current time comes from a `Clock`. */
 // oxlint-disable-next-line no-restricted-globals -- only the class
 const DateType = Date;
 
 /** The class that all typed arrays extend; it has no name of its own. */
 const TypedArray = Object.getPrototypeOf(Uint8Array) as abstract new () => ArrayBufferView;
 
-/** A fault while it is found. Its steps are added on the way back, so that the parts without a fault cost no text. */
+/**
+ * A `DataFault` under construction. The steps of its path are added as the recursion unwinds, so that valid parts build
+ * no strings.
+ */
 interface FoundFault {
   readonly steps: string[];
-  /** Steps up to the place where a circle closes. */
+  /** For a cycle, the number of steps up to the place where it closes. */
   readonly stepsMax?: number;
   readonly why: string;
 }
 
-/** Finds the first part that is not data, in one pass. `around` has the objects that contain the value. */
+/** Finds the first part that is not data, in one pass. `around` is the stack of objects that contain the value. */
 function locate(value: unknown, around: object[], replace?: Replacer): FoundFault | undefined {
   if (typeof value !== 'object' || value === null) {
     return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
@@ -236,7 +249,10 @@ function locate(value: unknown, around: object[], replace?: Replacer): FoundFaul
   return fault;
 }
 
-/** A value that contains itself is also too deep. So circles are looked for only here, and not at each object. */
+/**
+ * Explains why a value is too deep. A cyclic value is also too deep, so cycles are detected only here, and not at each
+ * object.
+ */
 function explainDepth(chain: readonly object[]): FoundFault {
   const again = chain.findIndex((one, index) => chain.indexOf(one) < index);
   return again < 0
@@ -257,7 +273,7 @@ function locateInside(value: object, around: object[], replace?: Replacer): Foun
     return undefined;
   }
   if (ArrayBuffer.isView(value) ? toOwnView(value) !== notData : value instanceof DateType) return undefined;
-  // The checks for other realms throw inside, which is slow.
+  // Try `instanceof` first. The checks for other realms throw internally, which is slow.
   if (value instanceof ArrayBuffer) return undefined;
   if (value instanceof Set) return locateInItems(value, around, replace);
   if (isMap(value)) return locateInEntries(value, around, replace);
@@ -299,7 +315,7 @@ function toFault(found: FoundFault | undefined): DataFault | undefined {
   return found && { path: found.steps.slice(0, found.stepsMax).join('').replace(/^\./, ''), why: found.why };
 }
 
-/** A key of a `Map` as a path shows it. */
+/** Formats a key of a `Map` for a path. */
 function nameOf(key: unknown): string {
   return typeof key === 'string' || typeof key === 'number' ? String(key) : `of type ${typeof key}`;
 }
@@ -310,7 +326,7 @@ export function isPlainObject(value: object): boolean {
   return prototype === Object.prototype || prototype === null || isObjectPrototype(prototype);
 }
 
-/** Says whether this is the `Object.prototype` of some realm: it alone ends a prototype chain and has these methods itself. */
+/** True for the `Object.prototype` of any realm. Only that object ends a prototype chain and has these own methods. */
 function isObjectPrototype(prototype: unknown): boolean {
   if (typeof prototype !== 'object' || prototype === null || Object.getPrototypeOf(prototype) !== null) return false;
   return Object.hasOwn(prototype, 'isPrototypeOf') && Object.hasOwn(prototype, 'hasOwnProperty');
@@ -341,22 +357,26 @@ function isArrayBuffer(value: object): value is ArrayBuffer {
 }
 
 function hasSizeOf(prototype: object, value: object): boolean {
-  // A refusal makes an error with a stack, which is too costly for each plain object.
+  // Check for an iterator first. A failing getter creates an error with a stack, which is too costly for each plain
+  // object.
   return Symbol.iterator in value && succeeds(() => Reflect.get(prototype, 'size', value));
 }
 
-/** What a built-in class defines works on its objects from every realm, and throws for all others. */
+/**
+ * A brand check: the methods of a built-in class work on its instances from every realm, and throw for all other
+ * objects.
+ */
 function succeeds(use: () => unknown): boolean {
   try {
     use();
     return true;
   } catch {
-    // The refusal is the answer.
+    // The error is the expected negative result.
     return false;
   }
 }
 
-/** `Uint8Array` for bytes, whichever realm made them; `undefined` for a DataView. */
+/** The class name of a typed array from any realm, such as `Uint8Array`; `undefined` for a DataView. */
 function typedArrayName(view: ArrayBufferView): string | undefined {
   const name: unknown = Reflect.get(TypedArray.prototype, Symbol.toStringTag, view);
   return typeof name === 'string' ? name : undefined;

@@ -1,14 +1,14 @@
-/** A time in milliseconds since 1970 as a text in UTC, such as `2026-01-31T08:00:00.000Z`. */
+/** Formats a time in milliseconds since 1970 in UTC, such as `2026-01-31T08:00:00.000Z`. */
 export function timeToText(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }
 
-/** A time in milliseconds since 1970, for libraries that want a `Date`. */
+/** Converts milliseconds since 1970 to a `Date`, for libraries that need one. */
 export function timeToDate(timeMs: number): Date {
   return new Date(timeMs);
 }
 
-/** Reads a date; `undefined` for any other text. */
+/** Parses a date to milliseconds since 1970; `undefined` if the string is not a date. */
 export function textToTime(text: string): number | undefined {
   const timeMs = Date.parse(text);
   return Number.isNaN(timeMs) ? undefined : timeMs;

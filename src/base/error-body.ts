@@ -26,12 +26,15 @@ export interface ErrorOrigin {
 const causesMax = 8;
 const textMax = 2048;
 const stackMax = 8192;
-/** Longest JSON text of `details` that is sent. */
+/** Maximum length of `details` as JSON. Longer details are not sent. */
 export const detailsMax = 16_384;
-/** Longest error body that is read. Of a longer one only the code counts. */
+/** Longest error body that is parsed. Of a longer one, only the code of the frame is used. */
 const bodyMax = 131_072;
 
-/** Writes an error with bounded texts. Never throws: parts that JSON cannot carry are left out, because every error must be sendable. */
+/**
+ * Encodes an error, and truncates its strings. Never throws: parts that JSON cannot carry are omitted, because every
+ * error must be sendable.
+ */
 export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8Array {
   const body: Record<string, unknown> = {
     code: error.code,
@@ -40,7 +43,7 @@ export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8A
   };
   const details = toJson(error.details);
   if (details !== undefined) body['details'] = details;
-  // The engine writes a stack when it is first read, which takes longer than a call.
+  // Read the stack only if it is sent. The engine formats it on first access, which takes longer than a call.
   const stack = origin.exposeStacks ? toText(readField(error, 'stack')) : '';
   if (stack !== '') body['stack'] = stack;
   const causes = readCauses(error.cause, origin.exposeStacks);
@@ -48,7 +51,7 @@ export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8A
   return textToBytes(JSON.stringify(body));
 }
 
-/** The body of an error that a connection makes itself, where no `ErrorOrigin` is known. */
+/** The body of an error that a connection creates itself, where no `ErrorOrigin` is known. */
 export function plainErrorBody(code: ErrorCode, message: string): Uint8Array {
   return textToBytes(JSON.stringify({ code, message }));
 }
@@ -56,22 +59,24 @@ export function plainErrorBody(code: ErrorCode, message: string): Uint8Array {
 /** An error that a peer sent. */
 export interface ErrorFrame {
   readonly data: Uint8Array;
-  /** The peer, for a body that names no node. */
+  /** The name of the peer, used if the body names no node. */
   readonly node: string;
   /** Whether a handler was entered. */
   readonly ran: boolean;
-  /** For a body without a code that this build knows. */
+  /** The code to use if the body has none that this build knows. */
   readonly code: ErrorCode;
 }
 
-/** Reads an error that a peer sent. Malformed parts are left out; a body that is not JSON is taken as the message. */
+/**
+ * Decodes an error that a peer sent. Malformed parts are ignored, and a body that is not JSON is taken as the message.
+ */
 export function readErrorBody({ data, node, ran, code }: ErrorFrame): ClusterError {
   const body = data.length > bodyMax ? {} : parseBody(data);
   const { code: word } = body;
   const text = toText(body['message']).slice(0, textMax) || 'the other side failed';
   const at = typeof body['node'] === 'string' ? body['node'].slice(0, 64) : node;
   const known = typeof word === 'string' && isErrorCode(word) ? word : code;
-  // An error that came over several nodes names the place once.
+  // An error that was relayed by several nodes names its origin only once.
   const place = text.endsWith(`(at ${at})`) ? '' : ` (at ${at})`;
   return new ClusterError(known, `${text}${place}`, {
     node: at,
@@ -81,7 +86,10 @@ export function readErrorBody({ data, node, ran, code }: ErrorFrame): ClusterErr
   });
 }
 
-/** The error of a handler of this node, as a caller on another node would get it. It keeps its own text and `cause`, which released programs read. */
+/**
+ * Converts the error of a local handler to what a caller on another node would get. It keeps its own message and
+ * `cause`, which existing programs rely on.
+ */
 export function toReceivedError(error: ClusterError, origin: ErrorOrigin): ClusterError {
   const data = writeErrorBody(error, origin);
   const ran = mayHaveRun(error);
@@ -94,7 +102,7 @@ export function toReceivedError(error: ClusterError, origin: ErrorOrigin): Clust
   });
 }
 
-/** A plain copy of the details when JSON can carry them and they are small, else nothing. */
+/** Returns a plain copy of the details if JSON can carry them and they are small, and otherwise `undefined`. */
 function toJson(details: unknown): unknown {
   if (details === undefined) return undefined;
   try {
@@ -115,7 +123,7 @@ interface Cause {
 function readCauses(first: unknown, exposeStacks: boolean): readonly Cause[] {
   const causes: Cause[] = [];
   for (let cause = first; isError(cause) && causes.length < causesMax; cause = readField(cause, 'cause')) {
-    // These fields may hold anything, or throw: the error is made by user code.
+    // These fields may hold anything or throw, because user code created the error.
     const name = toText(readField(cause, 'name'));
     const message = toText(readField(cause, 'message')).slice(0, textMax);
     causes.push(exposeStacks ? { name, message, stack: toText(readField(cause, 'stack')) } : { name, message });
@@ -145,7 +153,7 @@ function parseBody(data: Uint8Array): Readonly<Record<string, unknown>> {
     const body: unknown = JSON.parse(bytesToText(data));
     return isRecord(body) ? body : {};
   } catch {
-    // Not JSON: other RSocket servers send plain text.
+    // The body is not JSON. Other RSocket servers send plain text.
     return { message: bytesToText(data.subarray(0, textMax)) };
   }
 }

@@ -77,7 +77,7 @@ export type ErrorCode =
   | 'damaged'
   | 'internal';
 
-/** What an error may have beside its code and message. */
+/** The optional fields of an error, besides its code and message. */
 export interface ErrorContext {
   /** The original error. */
   readonly cause?: unknown;
@@ -92,7 +92,7 @@ export interface ErrorContext {
 /** The only error class of this package. The message reads `[code] what happened, with the values`. */
 export class ClusterError extends Error {
   readonly code: ErrorCode;
-  // Only declared, so that Node does not print them when they are not set.
+  // These fields are only declared, so that Node does not print them when they are not set.
   declare readonly details: unknown;
   declare readonly node: string | undefined;
   /** Whether a handler was entered, when the other side said so. A handler may fail with any code. */
@@ -121,7 +121,10 @@ function toClusterError(cause: unknown, code: ErrorCode): ClusterError {
   return fromOtherCopy(cause) ?? new ClusterError(code, errorText(cause), { cause });
 }
 
-/** A program may have loaded this package twice, say by `import` and by a bundle: then each copy has its own class. */
+/**
+ * Converts a `ClusterError` of another copy of this package. A program may load it twice, say by `import` and in a
+ * bundle, and each copy then has its own class.
+ */
 function fromOtherCopy(cause: unknown): ClusterError | undefined {
   if (readField(cause, 'name') !== 'ClusterError') return undefined;
   const code = readField(cause, 'code');
@@ -136,12 +139,12 @@ function fromOtherCopy(cause: unknown): ClusterError | undefined {
   });
 }
 
-/** Returns the same error with the statement that the work did not begin. */
+/** Returns a copy of the error that states that the work did not begin. */
 export function notRun(error: ClusterError): ClusterError {
   return withRan(error, false);
 }
 
-/** Returns the same error with the statement that the work has begun, so that `mayHaveRun` is true whatever the code. */
+/** Returns the error, or a copy that states that the work has begun, so that `mayHaveRun` is true whatever the code. */
 export function begun(error: ClusterError): ClusterError {
   return mayHaveRun(error) ? error : withRan(error, true);
 }
@@ -156,7 +159,7 @@ function withRan(error: ClusterError, ran: boolean): ClusterError {
   });
 }
 
-/** The text of whatever was thrown: its message when it has one. Never throws. */
+/** The message of a thrown value, or the value as a string if it has none. Never throws. */
 export function errorText(thrown: unknown): string {
   const message = readField(thrown, 'message');
   if (typeof message === 'string') return message;
@@ -174,7 +177,7 @@ export function readField(value: unknown, name: string): unknown {
   try {
     return Reflect.get(value, name);
   } catch {
-    // A getter that throws has no value to give.
+    // Treat a getter that throws as a missing field.
     return undefined;
   }
 }
@@ -190,7 +193,7 @@ export function withoutCode(message: string): string {
   return message.replace(/^\[[a-z-]+\] /, '');
 }
 
-/** Says whether failed work may have been carried out: by what the other side said about it, else by the code. */
+/** True if failed work may have been carried out. It uses the error's `ran` if that is set, and otherwise the code. */
 export function mayHaveRun(failure: ErrorCode | ClusterError): boolean {
   if (typeof failure === 'string') return mayHaveRunCodes.has(failure);
   return failure.ran ?? mayHaveRunCodes.has(failure.code);
@@ -209,7 +212,7 @@ const mayHaveRunCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'internal',
 ]);
 
-/** Says whether a word from the wire is a code of this build. Later builds may send others. */
+/** True if a string from the wire is a code that this build knows. Later builds may send others. */
 export function isErrorCode(word: string): word is ErrorCode {
   return allCodes.has(word);
 }

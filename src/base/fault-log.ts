@@ -3,8 +3,8 @@ import type { Clock } from './clock.js';
 import type { LogFields, Logger } from './logger.js';
 
 /**
- * Logs faults that a person must repair, as `warn`. Many faults repeat with each new attempt, so that each text is logged at most once a
- * minute for one subject, such as a node or an address.
+ * Logs problems that a person must fix, at the level `warn`. Many repeat with each attempt, so each message is logged
+ * at most once a minute per subject, such as a node or an address.
  */
 export class FaultLog {
   readonly #clock: Pick<Clock, 'now'>;

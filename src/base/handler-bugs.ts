@@ -6,18 +6,26 @@ import { KeyLimit, WindowLimit } from './time/rate-limit.js';
 
 const bugText = 'a handler threw: correct it, or throw a ClusterError if the error is its answer';
 const periodMs = 60_000;
-/** Different stacks in one period. It bounds the log of a program whose stacks never repeat. */
+/**
+ * Maximum number of distinct stacks that are logged per period. It bounds the log of a program whose stacks never
+ * repeat.
+ */
 const stacksMax = 30;
-/** An error and its causes. The chain may be a cycle. */
+/** Maximum number of errors that are logged from one chain of causes, which may be a cycle. */
 const errorsMax = 4;
-/** The frames must fit into the field too. */
+/** Maximum length of an error's name and message, so that the frames fit into the log field too. */
 const titleLengthMax = 300;
-/** The fields that name a handler. Topics, keys and ids of runs are not among them, because one bug may come with any number of those. */
+/**
+ * The log fields that identify a handler. Topics, keys and run ids are excluded, because one bug may occur with any
+ * number of those.
+ */
 const handlerFields = 'service method subscription responder stream consumer job type listener rule protocol'.split(
   ' ',
 );
 
-/** The fields of a log line about what code of the program threw: `error`, and for a bug `handlerStack`. Never throws. */
+/**
+ * Returns the log fields for a value that user code threw: `error`, and for a bug also `handlerStack`. Never throws.
+ */
 export function thrownToFields(error: unknown): LogFields {
   const bug = unwrap(error);
   return readField(bug, 'name') === 'ClusterError' || !isError(bug) ? { error } : { error, handlerStack: toStack(bug) };
@@ -26,11 +34,15 @@ export function thrownToFields(error: unknown): LogFields {
 /** Logs a bug whose failure is reported elsewhere, mostly to a caller. `StackLimit` drops the whole line when it repeats. */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
   if (isAnswer(unwrap(error))) return;
-  // A thrown object, such as the response of an HTTP client, may have secrets, and followers of the log get its fields.
+  // Log only the message of a thrown object that is no error. An HTTP response, for example, may contain secrets, and
+  // subscribers of the log get all fields.
   logger.error(bugText, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
 }
 
-/** Lets each stack of each handler pass once a minute. Stacks are compared by their frames, because a message often has the values of one event. */
+/**
+ * Logs each stack of each handler at most once a minute. Stacks are compared by their frames, because a message often
+ * contains the values of one event.
+ */
 export class StackLimit {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #each = new KeyLimit(periodMs, 256);
@@ -40,32 +52,35 @@ export class StackLimit {
     this.#clock = clock;
   }
 
-  /** The fields to log, or `undefined` if the line is left out. A stack that is left out leaves its field without a value. */
+  /**
+   * Returns the fields to log, or `undefined` to drop the line. A suppressed stack leaves `handlerStack` present but
+   * `undefined`.
+   */
   take(text: string, fields: LogFields): LogFields | undefined {
     const stack = fields['handlerStack'];
     if (typeof stack !== 'string' && text !== bugText) return fields;
-    // The frames of Node.js depend on the phase of the event loop in which the handler went on.
+    // Ignore the frames of Node.js, which depend on the phase of the event loop in which the handler resumed.
     const frames = typeof stack === 'string' ? toFrames(stack).filter((frame) => !/[ (]node:/.test(frame)) : [];
     const nowMs = this.#clock.now();
-    // The error of a library often has no frame of the handler that has called it.
+    // Include the handler's names, because the error of a library often has no frame of the calling handler.
     const names = handlerFields.map((name) => fields[name]).filter((name) => typeof name === 'string');
     if (this.#each.take([text, ...names, ...frames].join('\n'), nowMs) && this.#all.take(nowMs)) return fields;
     return text === bugText ? undefined : { ...fields, handlerStack: undefined };
   }
 }
 
-/** Says whether a `StackLimit` has left out the stack of this line. A logger then writes no stack of its errors either. */
+/** True if a `StackLimit` has suppressed the stack of this line. A logger then omits the stacks of its errors too. */
 export function isStackLeftOut(fields: LogFields): boolean {
   return 'handlerStack' in fields && fields['handlerStack'] === undefined;
 }
 
-/** The fields for a line that tells of an error in its own words: `handlerStack` for a bug, and otherwise none. */
+/** Like `thrownToFields`, without `error`, for a log line that describes the error itself. */
 export function thrownToStack(error: unknown): LogFields {
   const { error: _error, ...stack } = thrownToFields(error);
   return stack;
 }
 
-/** Puts a `StackLimit` before a logger. */
+/** Wraps a logger with a `StackLimit`. */
 export function limitStacks(logger: Logger, clock: Pick<Clock, 'now'>): Logger {
   const limit = new StackLimit(clock);
   return createLogger((level, text, all) => {
@@ -74,18 +89,24 @@ export function limitStacks(logger: Logger, clock: Pick<Clock, 'now'>): Logger {
   });
 }
 
-/** The lines of a stack that name code. */
+/** Returns the lines of a stack that are frames. */
 export function toFrames(stack: string): string[] {
   return stack.split('\n').filter((line) => line.startsWith('    at '));
 }
 
-/** The bus wraps what a handler threw. An error with `node` is the answer of a call, and its cause is only a copy. */
+/**
+ * Returns the error that a handler threw, which the bus wraps. An error with `node` is the response to a call, and
+ * stays wrapped because its cause is only a copy.
+ */
 function unwrap(error: unknown): unknown {
   const isWrapped = readField(error, 'code') === 'handler-failed' && readField(error, 'node') === undefined;
   return (isWrapped ? readField(error, 'cause') : undefined) ?? error;
 }
 
-/** An error with a code, a cancellation, or the refusal of a schema such as one of Zod or Valibot. */
+/**
+ * True for an error that is a deliberate result and no bug: a `ClusterError`, a cancellation, or a validation error of
+ * a schema library such as Zod or Valibot.
+ */
 function isAnswer(error: unknown): boolean {
   const name = readField(error, 'name');
   return name === 'ClusterError' || name === 'AbortError' || Array.isArray(readField(error, 'issues'));
@@ -95,7 +116,7 @@ function toStack(first: Error): string {
   const parts: string[] = [];
   for (let error: unknown = first; isError(error) && parts.length < errorsMax; error = readField(error, 'cause')) {
     const [name, stack, message] = [readField(error, 'name'), readField(error, 'stack'), errorText(error)];
-    // A message may come from a client, and must not pass for frames.
+    // Remove the message first. It may come from a client, and must not be mistaken for frames.
     const frames = typeof stack === 'string' ? toFrames(stack.replace(`: ${message}\n`, '\n')) : [];
     const title = `${typeof name === 'string' ? name : 'Error'}: ${message}`.slice(0, titleLengthMax);
     parts.push([escapeControls(title), ...frames].join('\n'));

@@ -5,7 +5,7 @@ export function hashText(text: string, seed?: number): number {
   return hashPart(text, 0, text.length, seed);
 }
 
-/** The hash of the part from `start` to `end`, without making a text of it. */
+/** Hashes the range from `start` to `end`, without allocating a substring. */
 export function hashPart(text: string, start: number, end: number, seed = 0x811c9dc5): number {
   let hash = seed >>> 0;
   for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);

@@ -1,19 +1,25 @@
 import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
 
-/** All rules of a tenant get the same value, and must not each walk it. */
+/** Cache of the sizes of large values. All rules of a tenant get the same value, and must not each traverse it. */
 const weighed = new WeakMap<object, number>();
 
-/** A cycle, which only a program in this process can publish, ends here. */
+/** Depth at which the traversal stops. This ends a cycle, which only a program in this process can publish. */
 const depthMax = 64;
-/** A number with its place in a list. */
+/** Heap bytes of a number with its slot in an array. */
 const numberBytes = 24;
-/** A walk that stops within this weight is shorter than the check of a whole list of numbers. */
+/**
+ * If no more than this many bytes remain until the limit, visiting items one by one is cheaper than checking a whole
+ * array with `isNumberList`.
+ */
 const shortWalkBytes = 4_194_304;
-/** An entry of a `Map` counts as a list of two. */
+/** Heap bytes of an entry of a `Map`, which counts as an array of two. */
 const entryBytes = 72;
 
-/** At least the heap that a value takes. The value MUST NOT change later. */
+/**
+ * Estimates an upper bound of the heap that a value takes. The value MUST NOT change later, because the result may be
+ * cached.
+ */
 export function toHeapBytes(value: unknown): number {
   if (typeof value !== 'object' || value === null) return walk(value, 0, true);
   const known = weighed.get(value);
@@ -23,14 +29,14 @@ export function toHeapBytes(value: unknown): number {
   return bytes;
 }
 
-/** The same without the contents of byte arrays, which lie outside of the heap. */
+/** Like `toHeapBytes`, but uncached and without the contents of byte arrays, which lie outside the heap. */
 export function toObjectBytes(value: unknown): number {
   return walk(value, 0, false);
 }
 
 /**
- * Like `toHeapBytes`, for a value that a program has made or may have changed. It stops soon after `most`, and follows neither a cycle nor an instance of a
- * class.
+ * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `most` bytes, and
+ * follows neither cycles nor class instances.
  */
 export function toLiveBytes(value: unknown, most: number, countsBytes: boolean): number {
   if (typeof value !== 'object' || value === null) return walk(value, 0, countsBytes);
@@ -38,7 +44,7 @@ export function toLiveBytes(value: unknown, most: number, countsBytes: boolean):
   try {
     addLive(value, 0, sum);
   } catch {
-    // A getter of the program has thrown. Its error belongs to the code that needs the field.
+    // A getter of the program has thrown. The code that reads the field later will get that error.
   }
   return sum.bytes;
 }
@@ -49,7 +55,7 @@ interface LiveSum {
   bytes: number;
   readonly most: number;
   readonly countsBytes: boolean;
-  /** The objects around the present one, by depth. */
+  /** The ancestors of the current object, by depth. */
   readonly path: object[];
 }
 
@@ -80,7 +86,7 @@ function addLiveParts(value: object, depth: number, sum: LiveSum): void {
   } else if (value instanceof Set) addLiveItems(value, depth + 1, sum);
 }
 
-/** In a loop of this form V8 makes no list of the names, and reads each field without a search. */
+/** With a `for...in` loop, V8 allocates no array of names, and reads each field without a lookup. */
 function addLiveFields(fields: Fields, depth: number, sum: LiveSum): void {
   for (const name in fields) {
     if (sum.bytes > sum.most) return;
@@ -111,7 +117,7 @@ function walk(value: unknown, depth: number, countsBytes: boolean): number {
 function walkFields(fields: Fields, depth: number, countsBytes: boolean): number {
   let bytes = 0;
   for (const name in fields) {
-    // In such a loop V8 leaves this check out, unlike `Object.hasOwn`.
+    // V8 optimizes this check away in a `for...in` loop, unlike `Object.hasOwn`.
     if (!Object.prototype.hasOwnProperty.call(fields, name)) continue;
     bytes += 32 + 2 * name.length + walk(fields[name], depth, countsBytes);
   }

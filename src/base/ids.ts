@@ -20,7 +20,7 @@ export function isSameNode(left: NodeId, right: NodeId): boolean {
 
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 
-/** Says whether a text may be the name of a node: 1 to 63 letters, digits, `.`, `_` or `-`, beginning with a letter or digit. */
+/** True for a valid node name: 1 to 63 letters, digits, `.`, `_` or `-`, beginning with a letter or digit. */
 export function isNodeName(name: string): boolean {
   return namePattern.test(name);
 }

@@ -22,12 +22,18 @@ export function hasToJson(value: object): value is { toJSON(key: string): unknow
   return 'toJSON' in value && typeof value.toJSON === 'function';
 }
 
-/** With a hidden `toJSON`, a plain object is data as it is, and must have one form wherever it stands. */
+/**
+ * Only an enumerable `toJSON` counts for a plain object. With a non-enumerable one the object is already data, and must
+ * be encoded the same wherever it appears.
+ */
 function hasEnumerableToJson(value: object): boolean {
   return hasToJson(value) && Object.prototype.propertyIsEnumerable.call(value, 'toJSON');
 }
 
-/** It goes by the tag, because the exact checks for other realms throw inside, which takes microseconds for each instance. */
+/**
+ * Checks by the `toString` tag, because the exact checks for other realms throw internally, which takes microseconds
+ * per instance.
+ */
 function isBuiltInData(value: object): boolean {
   return ArrayBuffer.isView(value) || value instanceof Map || value instanceof Set || dataTags.has(tagOf(value));
 }

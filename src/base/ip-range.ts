@@ -4,7 +4,7 @@ import { findAddress } from './address.js';
 export interface IpRange {
   /** The bits that all addresses share. */
   readonly prefix: bigint;
-  /** How many bits follow them. */
+  /** The number of bits after the prefix. */
   readonly freeBits: bigint;
 }
 
@@ -21,12 +21,15 @@ export function findRemoteIp(remote: string): bigint | undefined {
   return findIp(findAddress(remote)?.host.split('%')[0] ?? '');
 }
 
-/** The host of `host:port`, or the text itself if it has no port. */
+/** The host of `host:port`, or the whole string if it has no port. */
 export function remoteToHost(remote: string): string {
   return findAddress(remote)?.host ?? remote;
 }
 
-/** What limits count as one address, for `host:port` or a host. One user has a whole IPv6 /64. */
+/**
+ * Returns the key by which limits count a client, from `host:port` or a host. For IPv6 it is the /64 prefix, because
+ * one user has a whole /64.
+ */
 export function remoteToSource(remote: string): string {
   const host = remoteToHost(remote).replace(/^::ffff:(?=\d+\.)/i, '');
   const ip = host.includes(':') ? findIp(host.split('%')[0] ?? '') : undefined;

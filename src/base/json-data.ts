@@ -2,8 +2,9 @@ import { isNumberList } from './collections/number-list.js';
 import { dataDepthMax, type DataFault, isDate, isPlainObject } from './data.js';
 
 /**
- * Finds the first part of a value that JSON would change or lose, such as a Map, bytes or NaN. Properties that are `undefined` are no fault: JSON leaves them
- * out. `isText` accepts objects that JSON writes as texts, such as dates.
+ * Finds the first part of a value that JSON would change or lose, such as a Map, bytes or NaN. Properties that are
+ * `undefined` are allowed, because JSON omits them. `isText` accepts objects that JSON writes as strings, such as
+ * dates.
  */
 export function findJsonFault(value: unknown, isText: (value: object) => boolean = () => false): DataFault | undefined {
   const fault = findFault(value, 0, isText);
@@ -12,14 +13,15 @@ export function findJsonFault(value: unknown, isText: (value: object) => boolean
 
 type IsText = (value: object) => boolean;
 
-/** The path is made on the way back, so that the parts without a fault cost no text. */
+/** The path is built as the recursion unwinds, so that valid parts build no strings. */
 function findFault(value: unknown, depth: number, isText: IsText): DataFault | undefined {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : here(`JSON has no ${value}`);
   if (typeof value !== 'object') return here(`JSON has no ${typeof value}`);
   if (depth >= dataDepthMax) return here(`it is nested deeper than ${dataDepthMax}, or contains itself`);
   if (Array.isArray(value)) return isNumberList(value) ? undefined : findItemFault(value, depth, isText);
-  // First, because `isDate` throws and catches an error for every other object, which takes microseconds.
+  // Check plain objects first, because `isDate` throws and catches an error for every other object, which takes
+  // microseconds.
   if (isPlainObject(value)) return isText(value) ? undefined : findFieldFault(value, depth, isText);
   if (isDate(value) && Number.isNaN(value.valueOf())) return here('JSON has no invalid date');
   return isText(value) ? undefined : here(`JSON has no ${nameOf(value)}`);

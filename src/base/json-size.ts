@@ -1,8 +1,8 @@
 import { finishNow, type Sliced } from './time/slices.js';
 
 /**
- * Says whether JSON would take far more memory than its text, before it is parsed. An object or a list costs about 64 bytes, but can be written
- * with three. A text may have 65,536 of them, and one more for every 8 characters.
+ * True if parsing this JSON would take far more memory than the string. An object or array costs about 64 bytes, but
+ * can be written with three. The JSON may have 65,536 of them, plus one for every 8 characters.
  */
 export function isJsonTooDense(text: string): boolean {
   let left = 65_536 + text.length / 8;
@@ -17,7 +17,10 @@ export function isJsonTooDense(text: string): boolean {
   return false;
 }
 
-/** Rough bytes of the heap for JSON and its value. A character can take two bytes in each. Brackets in texts count too, which errs on the safe side. */
+/**
+ * Estimates the heap bytes of JSON together with its parsed value. A character can take two bytes in each. Brackets
+ * inside strings count too, which errs on the safe side.
+ */
 export function findJsonHeapBytes(json: string | Uint8Array): number {
   let bytes = 4 * json.length;
   for (let at = 0; at < json.length; at += 1) {
@@ -28,12 +31,15 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
   return bytes;
 }
 
-/** Says whether the objects, lists, fields and items of JSON would take more than `bytesMax` of the heap. Its texts do not count. */
+/**
+ * True if the objects, arrays, fields and items of JSON would take more than `bytesMax` of the heap. Its strings do not
+ * count.
+ */
 export function hasHeavierParts(text: string, bytesMax: number): boolean {
   return text.length * 64 > bytesMax && finishNow(weighInSlices(text, bytesMax));
 }
 
-/** `hasHeavierParts` with pauses. */
+/** Like `hasHeavierParts`, but yields after each chunk. */
 export function* weighInSlices(text: string, bytesMax: number): Sliced<boolean> {
   const scan = { at: 0, isInText: false, left: bytesMax };
   while (scan.at < text.length && scan.left >= 0) {
@@ -58,7 +64,7 @@ function weighPiece(text: string, scan: { at: number; isInText: boolean; left: n
   Object.assign(scan, { at, isInText, left });
 }
 
-/** What an error says about such a text. */
+/** The error message for JSON that is too dense. */
 export const tooDenseText = 'it has too many objects and lists for its size; send it in parts';
 
 const [quote, backslash, openList, openObject, comma, colon] = [0x22, 0x5c, 0x5b, 0x7b, 0x2c, 0x3a];

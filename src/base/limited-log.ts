@@ -2,7 +2,10 @@ import { WindowLimit } from './time/rate-limit.js';
 import type { Clock } from './clock.js';
 import type { LogFields, Logger } from './logger.js';
 
-/** Logs at most `linesMax` lines a minute, so that clients cannot fill a log. The next line says how many were left out. */
+/**
+ * Logs at most `linesMax` lines a minute, so that clients cannot flood the log. The next line reports the number of
+ * dropped ones in `leftOut`.
+ */
 export class LimitedLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'now'>;

@@ -9,13 +9,13 @@ export const frameBytesMax = 0xff_ffff;
 /** Longest topic or pattern in characters (UTF-16 units): far above real device paths, and small enough to keep many in memory. */
 export const topicLengthMax = 1024;
 
-/** Most segments of a topic or pattern. */
+/** Maximum number of segments in a topic or pattern. */
 export const topicSegmentsMax = 32;
 
-/** Most `**` in one pattern: each multiplies the time to match by the number of segments. */
+/** Maximum number of `**` in one pattern: each multiplies the time to match by the number of segments. */
 export const topicDoubleStarsMax = 3;
 
-/** Most patterns that alternatives (`a,b`) of one pattern may expand to. */
+/** Maximum number of patterns that the alternatives (`a,b`) of one pattern may expand to. */
 export const topicAlternativesMax = 256;
 
 /** Longest node name. */
@@ -24,9 +24,9 @@ export const nodeNameBytesMax = 63;
 /** Longest service or method name. */
 export const serviceNameBytesMax = 128;
 
-/** Most headers of an event or call. */
+/** Maximum number of headers of an event or call. */
 export const headersMax = 64;
-/** Most bytes of all headers of an event or call together, names and values. */
+/** Maximum bytes of all header names and values of an event or call. */
 export const headersBytesMax = 8192;
 
 /**
@@ -38,13 +38,13 @@ export const metadataBytesMax = 65_536;
 /** Longest payload that a link puts together from fragments, unless both sides agreed on another one. */
 export const payloadBytesMax = 67_108_864;
 
-/** Largest encoded event, request or answer. The rest of a payload is for what travels with it. */
+/** Largest encoded event, request or response. The rest of a payload is reserved for the data that accompanies it. */
 export const eventBytesMax: number = payloadBytesMax - 4_194_304;
 
-/** Most groups of one node that can receive the same event or request. Further groups get nothing. */
+/** Maximum number of groups on one node that can receive the same event or request. Further groups get nothing. */
 export const groupsWonMax = 4096;
 
-/** Longest lifetime of an event and longest wait for an answer: the longest time of one Node timer, almost 25 days. */
+/** Longest lifetime of an event and longest wait for a response: the limit of one Node timer, almost 25 days. */
 export const waitMaxMs = 0x7fff_ffff;
 
 /** Largest metadata of a member. Gossip carries only its hash. */
@@ -52,7 +52,7 @@ export const memberMetadataBytesMax = 65_536;
 
 /** Largest message of a program in gossip: two fit into a datagram. */
 export const spreadBytesMax = 512;
-/** Longest topic of such a message. */
+/** Longest topic of a program's message in gossip. */
 export const spreadTopicBytesMax = 64;
 
 /** Largest gossip datagram: an Ethernet frame without IPv6 and UDP headers, and with some space for tunnels. */
@@ -69,8 +69,14 @@ export interface WireVersions {
   readonly max: number;
 }
 
-/** Time that a change must last before stored data ends for it. A file is rewritten, and a revision applied or taken back, in less. */
+/**
+ * Time for which a change must persist before stored data is deleted because of it. Rewriting a file, or applying or
+ * rolling back a revision, takes less.
+ */
 export const settleMs = 30_000;
 
-/** Segments of all patterns of a new rule or stream of a tenant, with their alternatives expanded. A node subscribes to them in one step. */
+/**
+ * Maximum number of segments in all patterns of a tenant's new rule or stream, with alternatives expanded. A node
+ * subscribes to them in one step.
+ */
 export const tenantSegmentsMax = 4096;

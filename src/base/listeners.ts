@@ -1,7 +1,7 @@
 /** Removes one listener. Calling it twice does nothing. */
 export type Unlisten = () => void;
 
-/** A list of listeners. One that is added or removed while they are called is so from the next event on. */
+/** A list of listeners. Adding or removing one while they are being called takes effect from the next event. */
 export class Listeners<T> {
   #listeners: readonly ((event: T) => void)[] = [];
 
@@ -10,7 +10,7 @@ export class Listeners<T> {
   }
 
   add(listener: (event: T) => void): Unlisten {
-    // With a wrapper for each, a function that is added twice is two listeners, which are removed one by one.
+    // Wrap the listener, so that a function that is added twice counts as two listeners, which are removed separately.
     const own = (event: T): void => listener(event);
     this.#listeners = [...this.#listeners, own];
     return () => {
@@ -18,14 +18,16 @@ export class Listeners<T> {
     };
   }
 
-  /** Calls all listeners in order. One that throws is a fault of this program: the error reaches the caller. */
+  /**
+   * Calls all listeners in order. A listener that throws is a bug in our own code, and the error reaches the caller.
+   */
   tell(event: T): void {
     for (const listener of this.#listeners) listener(event);
   }
 
   /**
-   * Calls all listeners in order, also after one has thrown, and passes each error to `onThrow`, which MUST NOT throw. For listeners of
-   * the embedding program, whose faults must not disturb the caller.
+   * Calls all listeners in order, even after one has thrown, and passes each error to `onThrow`, which MUST NOT throw.
+   * For listeners of the embedding program, whose errors must not disturb the caller.
    */
   tellEach(event: T, onThrow: (error: unknown) => void): void {
     for (const listener of this.#listeners) {

@@ -1,4 +1,4 @@
-/** Values that a log line carries beside its text. */
+/** Values that a log line carries besides its message. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 /**
@@ -17,8 +17,9 @@ export interface GivenLogger {
 }
 
 /**
- * The logger that every module gets. A node without a logger of its program prints `error` and `warn` for a person, so these two messages
- * MUST name the cause and the remedy. Values go into `fields`: lines of one text are counted together.
+ * The logger that every module gets. A node whose program gives no logger prints `error` and `warn` for a person, so
+ * these two messages MUST name the cause and the remedy. Values go into `fields`, because lines with the same message
+ * are counted together.
  */
 export interface Logger extends GivenLogger {
   warn(text: string, fields?: LogFields): void;
@@ -43,7 +44,10 @@ export const silentLogger: Logger = {
   debug: () => undefined,
 };
 
-/** Makes a module's logger of a program's one: adds a missing `warn`, and passes to `onThrow` what the program's functions throw. */
+/**
+ * Adapts a program's logger to `Logger`: adds a missing `warn`, and passes errors that its functions throw to
+ * `onThrow`.
+ */
 export function completeLogger(given: GivenLogger, onThrow: (error: unknown) => void): Logger {
   const write = (level: keyof GivenLogger, text: string, fields: LogFields | undefined): void => {
     try {
@@ -61,7 +65,7 @@ export function completeLogger(given: GivenLogger, onThrow: (error: unknown) => 
   };
 }
 
-/** Makes a logger of one function for all levels. */
+/** Creates a logger from one function that handles all levels. */
 export function createLogger(write: (level: keyof Logger, text: string, fields: LogFields) => void): Logger {
   const at =
     (level: keyof Logger): Logger['error'] =>
