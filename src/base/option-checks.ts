@@ -1,20 +1,21 @@
 import { ClusterError } from './errors.js';
 
 /**
- * Checks of options. At run time there are no types, and without checks a misspelt option would silently have its default value. Every fault
- * is `invalid-options` and says which option is wrong, what was expected and what was given.
+ * Run-time validation of options. Types do not exist at run time, so without these checks a misspelt option would
+ * silently get its default value. Every error has the code `invalid-options`, and names the option, the expected value
+ * and the given value.
  */
 
 /**
- * Throws unless `options` is an object that has only the given names; `of` says whose options they are. It allocates nothing, so that it
- * can check the options of every call.
+ * Throws unless `options` is an object whose keys are all in `names`. `of` names the owner of the options in the error
+ * message. The check does not allocate, so it is cheap enough to run on every call.
  */
 export function checkOptionNames(options: unknown, names: ReadonlySet<string>, of: string): void {
   const wrong = findNameFault(options, names, of);
   if (wrong !== undefined) throw wrong;
 }
 
-/** Returns the error instead of throwing it. */
+/** Like `checkOptionNames`, but returns the error instead of throwing it. */
 export function findNameFault(options: unknown, names: ReadonlySet<string>, of: string): ClusterError | undefined {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     return optionError(`the options of ${of}`, `give an object of ${listOf(names)}`, options);
@@ -26,10 +27,13 @@ export function findNameFault(options: unknown, names: ReadonlySet<string>, of: 
   return undefined;
 }
 
-/** Options without fields that are `undefined`. */
+/** `T` with `undefined` excluded from the type of each field. */
 export type Defined<T> = { [Name in keyof T]: Exclude<T[Name], undefined> };
 
-/** A copy without fields that are `undefined`, as in `key: process.env.KEY`: they must not replace a default. */
+/**
+ * Copies the options without their `undefined` fields, so that a field such as `key: process.env.KEY` does not override
+ * a default.
+ */
 export function withoutUndefined<T extends object>(options: T): Defined<T>;
 export function withoutUndefined(options: object): object {
   const given = { ...options };
@@ -56,7 +60,7 @@ export function checkInteger(option: string, value: unknown, least: number, most
   throw optionError(option, `give an integer ${rangeOf(least, most)}`, value);
 }
 
-/** Throws unless a value is one of the given words. */
+/** Throws unless a value is one of the given strings. */
 export function checkWord(option: string, value: unknown, words: ReadonlySet<string>): void {
   if (typeof value === 'string' && words.has(value)) return;
   throw optionError(option, `give one of ${listOf(words)}`, value);
@@ -67,12 +71,12 @@ export function checkFlag(option: string, value: unknown): void {
   if (typeof value !== 'boolean') throw optionError(option, 'give true or false', value);
 }
 
-/** Throws unless a value is an object. `todo` says what to give, for the message. */
+/** Throws unless a value is an object. `todo` is the advice in the error message, such as "give an object". */
 export function checkObject(option: string, todo: string, value: unknown): void {
   if (typeof value !== 'object' || value === null) throw optionError(option, todo, value);
 }
 
-/** Returns what is wrong with a value that should be an object of texts. */
+/** Returns an error unless the value is an object whose values are all strings. */
 export function findTextsFault(option: string, texts: unknown): ClusterError | undefined {
   if (typeof texts !== 'object' || texts === null || Array.isArray(texts)) {
     return optionError(option, 'give an object of strings', texts);
@@ -85,18 +89,23 @@ export function findTextsFault(option: string, texts: unknown): ClusterError | u
   return undefined;
 }
 
-/** The error for an option. `todo` says what to give; the message also shows what was given. */
+/**
+ * Creates the error for an invalid option. The message has the advice `todo`, such as "give a function", and the given
+ * value.
+ */
 export function optionError(option: string, todo: string, value: unknown): ClusterError {
   return new ClusterError('invalid-options', `${option}: ${todo}, not ${describeGiven(value)}`);
 }
 
-/** The error for an option that holds a secret. The message shows only the type of what was given. */
+/** Like `optionError`, for an option that holds a secret. The message shows only the type of the given value. */
 export function secretOptionError(option: string, todo: string, value: unknown): ClusterError {
   const given = typeof value === 'object' ? describeGiven(value) : `a value of type ${typeof value}`;
   return new ClusterError('invalid-options', `${option}: ${todo}, not ${given}`);
 }
 
-/** A short text for a value in an error message. It never shows the content of an object, which may have secrets in it. */
+/**
+ * Describes a value briefly for an error message. It never shows the content of an object, which may contain secrets.
+ */
 export function describeGiven(value: unknown): string {
   if (typeof value === 'string') return value.length > 60 ? `'${value.slice(0, 60)}…'` : `'${value}'`;
   if (typeof value === 'function') return 'a function';

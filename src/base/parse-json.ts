@@ -1,14 +1,17 @@
-/** Reads JSON of devices and of other systems, like `parseExactJson`. `NaN` and `Infinity`, which C and Python write, become `null`. */
+/**
+ * A lenient `parseExactJson` for JSON from devices and other systems. Trailing NUL characters are ignored, and `NaN`
+ * and `Infinity`, which C and Python write, become `null`.
+ */
 export function parseJson(given: string, depthMax = 1000): unknown {
-  // Firmware in C often sends the terminator of its string, or its whole buffer.
+  // Firmware in C often sends the NUL terminator of its string, or its whole zero-padded buffer.
   let end = given.length;
   while (end > 0 && given.charCodeAt(end - 1) === 0) end -= 1;
-  // Binary payloads such as 0x31 0x00 must not turn into numbers.
+  // Trim only objects and arrays: a binary payload such as 0x31 0x00 must not parse as a number.
   const text = end < given.length && /^\s*[[{]/.test(given) ? given.slice(0, end) : given;
   try {
     return parseExactJson(text, depthMax);
   } catch (error) {
-    // Alone, `nan` is a word like others.
+    // Repair only objects and arrays. A bare `nan` is ordinary text, and stays an error.
     if (error instanceof RangeError || !/^\s*[[{]/.test(text) || !/nan|inf/i.test(text)) throw error;
     const mended = replaceWords(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
     return parseExactJson(mended, depthMax);
@@ -16,8 +19,8 @@ export function parseJson(given: string, depthMax = 1000): unknown {
 }
 
 /**
- * Reads JSON. An integer above 2^53 becomes a text, because a number would have other digits. Throws a `SyntaxError` for other text, and a
- * `RangeError` above `depthMax` levels. `isQuoted` narrows the integers that become texts.
+ * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `isQuoted` selects which integers do.
+ * Throws a `SyntaxError` for invalid JSON, and a `RangeError` for nesting deeper than `depthMax`.
  */
 export function parseExactJson(
   text: string,
@@ -26,21 +29,27 @@ export function parseExactJson(
 ): unknown {
   const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
-  // The first reading has shown that the text is JSON, so each of these words is a value.
+  // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
   return JSON.parse(replaceWords(text, (word) => (isQuoted(word) ? `"${word}"` : word)));
 }
 
-/** Whether a long integer would have other digits as a `number`. That is never so for a double that `JSON.stringify` has written, such as 1e18. */
+/**
+ * Whether a long integer would get different digits as a `number`. This is never true for a double that
+ * `JSON.stringify` wrote, such as 1e18.
+ */
 export function losesDigits(text: string): boolean {
   return isLongInteger(text) && String(Number(text)) !== text;
 }
 
-/** Whether a text is an integer that a `number` cannot hold exactly. */
+/** Whether a string is an integer outside the safe range of a `number`. */
 export function isLongInteger(text: string): boolean {
   return /^-?[1-9]\d{15,}$/.test(text) && !Number.isSafeInteger(Number(text));
 }
 
-/** Whether parsed JSON has a number above 2^53. This walk costs less than a search for digits in the text. Throws a `RangeError` beyond `depthLeft` levels. */
+/**
+ * Whether parsed JSON contains a number above 2^53. Walking the value is cheaper than searching the source for digits.
+ * Throws a `RangeError` for nesting deeper than `depthLeft`.
+ */
 export function hasLargeNumber(value: unknown, depthLeft: number): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   if (!isContainer(value)) return false;
@@ -56,7 +65,7 @@ function isContainer(value: unknown): value is Readonly<Record<string, unknown>>
   return typeof value === 'object' && value !== null;
 }
 
-/** Replaces the numbers and words outside of texts. */
+/** Applies `replace` to each bare token (a number or keyword) outside of string literals. */
 function replaceWords(json: string, replace: (word: string) => string): string {
   let isInText = false;
   return json.replaceAll(/\\[^]|"|[\w.+-]+/g, (token) => {

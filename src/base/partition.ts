@@ -1,24 +1,26 @@
-/** Which partition of a stream has a key. Stored records rely on these functions, so their results MUST never change. */
+/**
+ * Maps keys to the partitions of a stream. Stored records rely on these functions, so their results MUST never change.
+ */
 import { hashPart, hashText } from './hash.js';
 import { segmentToText } from './topic.js';
 
-/** Each partition has its own files, and its own messages between the nodes. */
+/** Maximum number of partitions of a stream. Each one costs its own files and its own messages between nodes. */
 export const partitionsMax = 64;
 
-/** An ordinary stream as a part of a partitioned one. */
+/** Describes an ordinary stream that is one partition of a partitioned stream. */
 export interface Partition {
   /** The name of the partitioned stream. */
   readonly group: string;
-  /** From 0. */
+  /** Zero-based index of this partition. */
   readonly index: number;
   readonly count: number;
-  /** The first levels of a topic that are its key. All without it. */
+  /** Number of leading topic levels that form the partition key. If undefined, all levels do. */
   readonly keyLevels?: number;
-  /** The key begins behind the first of these prefixes that the topic has. Only features can give them. */
+  /** Topic prefixes to skip: the key begins after the first one that matches. Only built-in features can set this. */
   readonly keyAfter?: readonly string[];
 }
 
-/** The name of the stream that is a partition. */
+/** Returns the name of the stream that stores one partition. */
 export function partitionName(group: string, index: number): string {
   return `${group}.part-${index}`;
 }
@@ -28,12 +30,15 @@ export function listPartitions(group: string, count: number): readonly string[] 
   return Array.from({ length: count }, (_, index) => partitionName(group, index));
 }
 
-/** The index of the partition that has a key. */
+/** Returns the index of the partition that a key belongs to. */
 export function findKeyPartition(key: string, count: number): number {
   return hashText(key) % count;
 }
 
-/** The same for a topic in normal form. The root of a tenant does not count as levels, because the tenant does not see it. */
+/**
+ * Returns the index of the partition that a normalized topic belongs to. The root of a tenant does not count towards
+ * `keyLevels`, because the tenant does not see it.
+ */
 export function findTopicPartition(
   topic: string,
   { count, keyLevels, keyAfter }: Omit<Partition, 'group' | 'index'>,
@@ -47,7 +52,10 @@ export function findTopicPartition(
   return hashPart(topic, 0, end === -1 ? topic.length : end) % count;
 }
 
-/** Such a key is made of names, so all ways to escape a name give the same one. */
+/**
+ * Returns the `levels` levels after the first matching prefix. The key is unescaped, so all ways to escape a name give
+ * the same key.
+ */
 function findKeyAfter(topic: string, prefixes: readonly string[], levels = Infinity): string {
   const root = topic.startsWith('/$tenant/') ? topic.indexOf('/', '/$tenant/'.length) : 0;
   const prefix = prefixes.find((one) => topic.startsWith(one, root) && topic[root + one.length] === '/');

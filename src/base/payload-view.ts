@@ -1,8 +1,8 @@
 import { emptyBytes, keptBytesMax } from './bytes.js';
 
 /**
- * A received payload: offsets into the received bytes, without a copy. A link uses one view for all frames, so a receiver must read the
- * view before it returns, and copy what it keeps.
+ * A zero-copy view of a received payload, as offsets into the received bytes. A link reuses one view for all frames, so
+ * a receiver must read the view before it returns, and copy any bytes that it retains.
  */
 export class PayloadView {
   bytes: Uint8Array = emptyBytes;
@@ -10,11 +10,14 @@ export class PayloadView {
   metadataEnd = 0;
   dataStart = 0;
   dataEnd = 0;
-  /** Nothing else uses these bytes: the receiver may keep them without a copy. */
+  /** True if nothing else uses `bytes`, so the receiver may retain them without copying. */
   isOwned = false;
-  /** The bytes that the link is reading now, usually with many payloads in them. */
+  /** The chunk that the link is currently parsing. It usually contains many payloads. */
   chunk: Uint8Array | undefined;
-  /** Number of that chunk. While `bytes === chunk` and this number is the same, the content of `bytes` does not change. */
+  /**
+   * Sequence number of `chunk`. While `bytes === chunk` and this number is unchanged, the content of `bytes` does not
+   * change.
+   */
   chunkNumber = 0;
 
   /** Points the view at another payload. Returns itself. */
@@ -30,14 +33,14 @@ export class PayloadView {
   }
 
   /**
-   * Lets go of a long payload that the receiver has read. Only the link that owns the view calls it, so the views of a program's own links
-   * need not have it.
+   * Drops the reference to a large buffer after the receiver has read the payload. Only the link that owns the view
+   * calls this method, so it is optional for the views of user-defined links.
    */
   release?(): void {
     if (this.bytes.length > keptBytesMax) this.set(emptyBytes, 0, 0, 0);
   }
 
-  /** A view of metadata and data from two places, which are copied together. For tests and rare cases. */
+  /** Creates a view by copying metadata and data into one new buffer. For tests and rare cases. */
   static of(metadata: Uint8Array, data: Uint8Array): PayloadView {
     const bytes = new Uint8Array(metadata.length + data.length);
     bytes.set(metadata);
@@ -45,12 +48,12 @@ export class PayloadView {
     return new PayloadView().set(bytes, 0, metadata.length, bytes.length);
   }
 
-  /** The metadata as an array of its own, over the same memory. */
+  /** Returns the metadata as a subarray, without copying. */
   metadata(): Uint8Array {
     return this.bytes.subarray(this.metadataStart, this.metadataEnd);
   }
 
-  /** The data as an array of its own, over the same memory. */
+  /** Returns the data as a subarray, without copying. */
   data(): Uint8Array {
     return this.bytes.subarray(this.dataStart, this.dataEnd);
   }
@@ -64,7 +67,7 @@ export class PayloadView {
   }
 }
 
-/** A view that the package has made, which always has `release`. */
+/** A view created by this package, which always has `release`. */
 export interface ReleasableView extends PayloadView {
   release(): void;
 }

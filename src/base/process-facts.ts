@@ -1,4 +1,4 @@
-/** What the directory fills in about a process. */
+/** Information about a process and its machine, as the directory fills it in. */
 export interface ProcessFacts {
   readonly hostName: string;
   /** IP addresses of the machine. */

@@ -4,7 +4,10 @@ import { must } from './assert.js';
 export interface Random {
   /** An integer in [0, bound). `bound` is at least 1 and at most 2^32. */
   below(bound: number): number;
-  /** A separate generator for one purpose, so that more numbers for one never change those of another. Equal purposes give equal generators. */
+  /**
+   * Derives an independent generator for one purpose, so that drawing more numbers for one purpose never changes the
+   * sequence of another. Equal purposes give equal generators.
+   */
   fork(purpose: string): Random;
 }
 
@@ -61,14 +64,20 @@ export function shuffle(random: Random, items: unknown[]): void {
   }
 }
 
-/** `baseMs`, changed by up to `share` (0 to 1) of itself in either direction, so that many nodes do not act at the same time. */
+/**
+ * Returns `baseMs` plus or minus a random fraction of itself, up to `share` (0 to 1), so that many nodes do not act at
+ * the same time.
+ */
 export function jitterMs(random: Random, baseMs: number, share: number): number {
   return baseMs * (1 + (drawUnit(random) * 2 - 1) * share);
 }
 
 const forkCounts = new WeakMap<Random, number>();
 
-/** Like `fork`, but each call gives another generator. For parts that a node has several of, and whose ids must differ. */
+/**
+ * Like `fork`, but each call returns a different generator. For components that exist several times on a node and need
+ * distinct ids.
+ */
 export function forkNext(random: Random, purpose: string): Random {
   const count = forkCounts.get(random) ?? 0;
   forkCounts.set(random, count + 1);

@@ -1,6 +1,6 @@
 /**
- * Sources of items that a program hands over, such as files and generators. They belong to the receiver from then on: it closes them and takes
- * their errors, whether it has read them or not.
+ * Helpers for item sources that user code hands over, such as file streams and generators. The receiver owns such a
+ * source: it must close it and handle its errors, even if it never reads it.
  */
 
 /** The part of a Node stream that is needed here. */
@@ -11,13 +11,13 @@ interface NodeStream {
 }
 
 /**
- * Listens to the errors of a Node stream, which otherwise end the process when they come before the first read, as for a file that does not
- * exist. Does nothing for other sources: they report errors to their reader.
+ * Listens for the errors of a Node stream. Without a listener, an error before the first read, such as a missing file,
+ * would crash the process. Does nothing for other sources, which report errors to their reader.
  */
 export function hearErrors(source: unknown, listener: (error: unknown) => void): void {
   if (!isNodeStream(source)) return;
   source.on('error', listener);
-  // `error` comes only once, and may have come before.
+  // `error` is emitted only once, and that may already have happened.
   if (source.errored !== undefined && source.errored !== null) listener(source.errored);
 }
 
@@ -28,7 +28,7 @@ export function releaseSource(source: unknown): void {
       source.on('error', ignore);
       source.destroy();
     } else if (has(source, 'getReader') && has(source, 'cancel')) {
-      // A web stream; it refuses when its reader holds it, who then has closed it.
+      // A web stream. `cancel` rejects if a reader has locked the stream, but then that reader has closed it.
       settle(source.cancel());
     } else if (has(source, 'next') && has(source, 'return')) {
       settle(source.return());
@@ -38,7 +38,7 @@ export function releaseSource(source: unknown): void {
   }
 }
 
-/** Runs user code that closes something. What it throws, now or later, has no reader any more. */
+/** Ignores the outcome of user code that closes something, so that a failure does not become an unhandled rejection. */
 export function settle(closing: unknown): void {
   Promise.resolve(closing).catch(ignore);
 }
@@ -52,5 +52,5 @@ function has<Name extends string>(value: unknown, name: Name): value is Readonly
 }
 
 function ignore(): void {
-  // See the callers.
+  // The callers have nobody to report the error to.
 }

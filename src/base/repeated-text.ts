@@ -1,10 +1,13 @@
 import type { ByteReader } from './bytes.js';
 
-/** Reads a text that is usually the same as last time, such as the name of a method. It then creates no new string. */
+/**
+ * Reads a string that is usually the same as the previous one, such as a method name. A repeated short ASCII string is
+ * returned without allocating.
+ */
 export class RepeatedText {
   #last = '';
 
-  /** Like `reader.text`. `bytes` are those of the reader. */
+  /** Like `reader.text`. `bytes` must be the buffer that `reader` reads. */
   read(reader: ByteReader, bytes: Uint8Array, maxBytes: number): string {
     if (!this.#isAt(bytes, reader.offset)) return (this.#last = reader.text(maxBytes));
     reader.skip(this.#last.length + 1);

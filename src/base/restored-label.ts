@@ -1,7 +1,10 @@
-/** Begins the label that `scalebus restore` gives a copy of a cluster. */
+/** Prefix of the label that `scalebus restore` gives to a restored cluster. */
 export const restoredLabelStart = 'restored-';
 
-/** True for such a label. A label that a person has chosen may have the same beginning. */
+/**
+ * Whether `scalebus restore` generated this label. The prefix alone is no proof, because a user's label may have it
+ * too.
+ */
 export function isRestoredLabel(label = ''): boolean {
   return /^restored-[0-9a-f]{16}$/.test(label);
 }

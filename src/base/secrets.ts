@@ -20,12 +20,12 @@ export interface Cipher {
   open(key: Uint8Array, sealed: Uint8Array, associated: Uint8Array): Uint8Array | undefined;
 }
 
-/** The cost of scrypt (RFC 7914): its `N` is two to the power of `ln`. */
+/** Cost parameters of scrypt (RFC 7914). Its `N` is 2 to the power of `ln`. */
 export interface ScryptCost {
   readonly ln: number;
   readonly r: number;
   readonly p: number;
 }
 
-/** Derives 32 bytes from a password. The real one runs on another thread. */
+/** Derives 32 bytes from a password. The production implementation runs on another thread. */
 export type Scrypt = (password: Uint8Array, salt: Uint8Array, cost: ScryptCost) => Promise<Uint8Array>;

@@ -2,30 +2,36 @@ import { dataDepthMax, type DataFault } from './data.js';
 import { hasLargeNumber, isLongInteger } from './parse-json.js';
 import { countSteps, type IsFull, type Sliced } from './time/slices.js';
 
-/** A list or an object whose end is not read yet. */
+/** An array or object whose closing bracket has not been reached yet. */
 interface Open {
   readonly start: number;
   readonly isList: boolean;
-  /** The lists and objects around it. */
+  /** Number of enclosing arrays and objects. */
   readonly depth: number;
   readonly see: SeePiece | undefined;
-  /** Where the members begin that are not in `value` yet. */
+  /** Offset of the first member that is not in `value` yet. */
   from: number;
-  /** Where the last member begins. */
+  /** Offset of the most recent member. */
   memberAt: number;
-  /** Absent while it is short enough to be parsed with what is around it. */
+  /** The members parsed so far. Undefined while the container is short enough to be parsed together with its parent. */
   value: Record<string, unknown> | unknown[] | undefined;
 }
 
-/** Gets each parsed piece of a value, and the number of lists and objects around it. A walk through the whole value would take long. */
+/**
+ * Receives each parsed chunk of a value, with its nesting depth. This lets the caller inspect the value without one
+ * long walk over all of it.
+ */
 export type SeePiece = (piece: unknown, depth: number) => void;
 
-/** Far beyond the depth of a value that can be sent. */
+/** Nesting limit. It is far above the depth of any value that can be sent. */
 const depthMax = 1000;
 const [quote, backslash, comma, openList, closeList, openObject, closeObject] = [34, 92, 44, 91, 93, 123, 125];
 
 /**
- * `JSON.parse` with pauses. It gets the members of long lists and objects in pieces, and so checks all of the text but the signs between them.
+ * `JSON.parse` that yields regularly, so that a long text does not block the event loop.
+ *
+ * It scans for brackets and commas, and passes the members of long arrays and objects to `JSON.parse` in chunks of
+ * about `pieceLength` characters. `JSON.parse` thus validates everything except the punctuation between the chunks.
  * Throws a `SyntaxError`, or a `RangeError` for a long text with more than 1,000 levels.
  */
 export function* parseJsonInSlices(text: string, pieceLength = 65_536, see?: SeePiece): Sliced<unknown> {
@@ -59,7 +65,7 @@ export function* parseJsonInSlices(text: string, pieceLength = 65_536, see?: See
   return refuse();
 }
 
-/** `parseExactJson` with pauses. */
+/** `parseExactJson` that yields regularly. */
 export function* parseExactJsonInSlices(
   text: string,
   pieceLength = 65_536,
@@ -73,11 +79,11 @@ export function* parseExactJsonInSlices(
   });
   if (!found.hasLargeNumber) return value;
   yield;
-  // The first reading has shown that the text is JSON, so each of these words is a value.
+  // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
   return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength, isQuoted), pieceLength);
 }
 
-/** `findDataFault` with pauses, for parsed JSON. */
+/** `findDataFault` for parsed JSON, which yields regularly. */
 export function* findFaultInSlices(value: unknown): Sliced<DataFault | undefined> {
   if (typeof value !== 'object' || value === null) return undefined;
   const fault = yield* locate(value, 0, countSteps(16_384));
@@ -114,7 +120,7 @@ function isOpening(code: number): boolean {
   return code === openList || code === openObject;
 }
 
-/** The next bracket or comma that is not in a text. */
+/** Returns the offset of the next bracket or comma outside a string literal, or the length of the text. */
 function findSign(text: string, from: number): number {
   let isInText = false;
   for (let at = from; at < text.length; at += 1) {
@@ -126,7 +132,10 @@ function findSign(text: string, from: number): number {
   return text.length;
 }
 
-/** Only a text that is not cut can give another value than a list or an object. */
+/**
+ * Parses one chunk and passes it to the visitor. Despite the return type, an input that was not split can also be a
+ * primitive.
+ */
 function parsePiece(text: string, { depth, see }: Pick<Open, 'depth' | 'see'>): Record<string, unknown> | unknown[] {
   const piece: Record<string, unknown> | unknown[] = JSON.parse(text);
   see?.(piece, depth);
@@ -138,7 +147,10 @@ function begin(text: string, start: number, depth: number, see: SeePiece | undef
   return { start, isList, depth, see, from: start + 1, memberAt: start + 1, value: undefined };
 }
 
-/** Returns `undefined` for one that is short. */
+/**
+ * Finishes the container that closes at `at`, and returns its value. Returns `undefined` for a short container, which
+ * is parsed with its parent.
+ */
 function end(text: string, open: Open, at: number, shortLengthMax: number): unknown {
   if (text.charCodeAt(at) !== (open.isList ? closeList : closeObject)) refuse();
   if (open.value === undefined) {
@@ -148,12 +160,12 @@ function end(text: string, open: Open, at: number, shortLengthMax: number): unkn
   return open.value;
 }
 
-/** Nothing but spaces may follow a long member. */
+/** Adds the remaining members, if there are any. After a long member, the rest may be only whitespace. */
 function addRest(open: Open, piece: string): void {
   if (open.value === undefined || /[^ \t\n\r]/.test(piece)) addMembers(open, piece);
 }
 
-/** Adds at least one member. All pieces but the first begin with a comma. */
+/** Parses and adds at least one member. Every chunk except the first of a container begins with a comma. */
 function addMembers(open: Open, piece: string): void {
   const skipped = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(piece) ?? refuse())[0].length;
   const members = piece.slice(skipped);
@@ -165,7 +177,7 @@ function addMembers(open: Open, piece: string): void {
   else for (const name of Object.keys(parsed)) setField(value, name, Reflect.get(parsed, name));
 }
 
-/** `null` stands in for the member, so that `JSON.parse` checks what comes before it. */
+/** Adds a member that is already parsed. `null` stands in for it, so that `JSON.parse` validates the text before it. */
 function addLongMember(text: string, open: Open, start: number, member: unknown): void {
   addMembers(open, `${text.slice(open.from, start)}null`);
   const { value = [] } = open;

@@ -3,7 +3,10 @@ import { findJsonFault } from './json-data.js';
 import { describeGiven } from './option-checks.js';
 import { isWellFormed, utf8Length } from './text.js';
 
-/** Throws `invalid-value` unless a name or key of a program stays the same when it is stored. */
+/**
+ * Throws `invalid-value` unless a user's name or key is a well-formed string of 1 to `bytesMax` bytes, which survives
+ * being stored as UTF-8.
+ */
 export function checkName(what: string, name: unknown, bytesMax: number): void {
   if (typeof name === 'string' && name !== '' && utf8Length(name) <= bytesMax && isWellFormed(name)) return;
   throw new ClusterError(
@@ -12,7 +15,7 @@ export function checkName(what: string, name: unknown, bytesMax: number): void {
   );
 }
 
-/** Returns a value as JSON. Throws `invalid-value` if JSON would change it, and `too-large`. */
+/** Returns a value as JSON. Throws `invalid-value` if JSON would change the value, and `too-large` above `bytesMax`. */
 export function checkJson(what: string, value: unknown, bytesMax: number): string {
   const fault = findJsonFault(value);
   if (fault !== undefined) {

@@ -1,9 +1,12 @@
 /**
- * The names that the things of a tenant have in the cluster. The core keeps them like any other name, and each way in translates them once.
- * See docs/decisions/0055-tenants.md.
+ * Translates between the names that a tenant sees and their cluster-wide forms. The core treats the cluster-wide forms
+ * like any other name, and each entry point translates once. See docs/decisions/0055-tenants.md.
  */
 
-/** It has no dot, no `@` and no `--`, so every name below can be taken apart in one way only. */
+/**
+ * Syntax of a tenant's name. It has no dot, `@` or `--`, so the qualified names in this file can be parsed
+ * unambiguously.
+ */
 export const tenantName = {
   pattern: /^(?=.{1,24}$)[a-z\d]+(?:-[a-z\d]+)*$/,
   expected: 'up to 24 small letters and digits, with single dashes between them',
@@ -11,19 +14,22 @@ export const tenantName = {
 
 const mark = 'tenant--';
 
-/** The name in the cluster of a client id, product, device, rule, stream or resource. Without a tenant it stays as it is. */
+/**
+ * Returns the cluster-wide name of a client id, product, device, rule, stream or resource. Without a tenant, the name
+ * is unchanged.
+ */
 export function toClusterName(tenant: string | undefined, name: string): string {
   return tenant === undefined ? name : `${mark}${tenant}.${name}`;
 }
 
-/** The tenant of a name in the cluster; `undefined` if it belongs to none. */
+/** Returns the tenant of a cluster-wide name, or `undefined` if it has none. */
 export function findTenant(name: string): string | undefined {
   if (!name.startsWith(mark)) return undefined;
   const tenant = name.slice(mark.length, name.indexOf('.') + 1).slice(0, -1);
   return tenantName.pattern.test(tenant) ? tenant : undefined;
 }
 
-/** A name of the cluster as its tenant knows it. */
+/** Removes the tenant prefix from a cluster-wide name, which gives the name that the tenant sees. */
 export function toOwnName(name: string): string {
   return findTenant(name) === undefined ? name : name.slice(name.indexOf('.') + 1);
 }
@@ -33,7 +39,7 @@ export function findOwnName(tenant: string, name: string): string | undefined {
   return findTenant(name) === tenant ? toOwnName(name) : undefined;
 }
 
-/** What stands before all topics of a tenant on the bus. Empty without a tenant. */
+/** Returns the prefix of all bus topics of a tenant. Empty without a tenant. */
 export function busRootOf(tenant: string | undefined): string {
   return tenant === undefined ? '' : `/$tenant/${tenant}`;
 }
@@ -45,15 +51,15 @@ export function findBusTenant(topic: string): string | undefined {
   return topic.slice('/$tenant/'.length, end < 0 ? undefined : end);
 }
 
-/** What stands before all MQTT topics of tenants. No wildcard matches its `$`. */
+/** Prefix of the MQTT topics of all tenants. A wildcard does not match its leading `$`. */
 export const mqttTenantsRoot = '$tenant/';
 
-/** What stands before the MQTT topics of a tenant in the broker. Empty without a tenant. */
+/** Returns the prefix of a tenant's MQTT topics in the broker. Empty without a tenant. */
 export function mqttRootOf(tenant: string | undefined): string {
   return tenant === undefined ? '' : `${mqttTenantsRoot}${tenant}/`;
 }
 
-/** Says whether an MQTT topic or filter lies below `mqttTenantsRoot`. Every message asks. */
+/** Whether an MQTT topic or filter is below `mqttTenantsRoot`. This is called for every message. */
 export function isTenantMqttTopic(topic: string): boolean {
   return topic.charCodeAt(0) === 0x24 && topic.startsWith(mqttTenantsRoot);
 }
@@ -68,13 +74,13 @@ export function toLoginName(tenant: string | undefined, account: string): string
   return tenant === undefined ? account : `${account}@${tenant}`;
 }
 
-/** The opposite of `toLoginName`. */
+/** The inverse of `toLoginName`. */
 export function readLoginName(login: string): { readonly tenant: string | undefined; readonly account: string } {
   const at = login.lastIndexOf('@');
   return at < 0 ? { tenant: undefined, account: login } : { tenant: login.slice(at + 1), account: login.slice(0, at) };
 }
 
-/** A text for a tenant, such as an error, with its own names and topics. */
+/** Removes a tenant's prefixes from all names and topics in a message for that tenant, such as an error. */
 export function toOwnText(tenant: string, text: string): string {
   return text
     .replaceAll(toClusterName(tenant, ''), '')

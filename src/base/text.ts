@@ -39,30 +39,36 @@ function isPairHalf(text: string, index: number, unit: number): boolean {
   return unit >= 0xdc00 && unit < 0xe000 && (text.charCodeAt(index - 1) & 0xfc00) === 0xd800;
 }
 
-/** False for a text with one half of a surrogate pair. UTF-8 replaces each with U+FFFD, so different texts could become equal. */
+/**
+ * False if the string has a lone surrogate. UTF-8 encoding replaces each with U+FFFD, so different strings could become
+ * equal.
+ */
 export function isWellFormed(text: string): boolean {
-  // A loop is several times faster for a short text such as a key.
+  // For a short string such as a key, a loop is several times faster than the regular expression.
   let index = 0;
   while (index < text.length && index < 64 && text.charCodeAt(index) < 0xd800) index += 1;
   return index === text.length || !/\p{Surrogate}/u.test(text);
 }
 
-/** The engine keeps a whole text alive for a part that was cut from it. The copy holds only its own characters. */
+/**
+ * Copies a string. A substring keeps its whole parent string alive in the engine, while the copy holds only its own
+ * characters.
+ */
 export function copyText(text: string): string {
   return ` ${text}`.slice(1);
 }
 
-/** A decoder for the text of files, which throws on bytes that are not text in this encoding. */
+/** Creates a strict decoder for text files, which throws on bytes that are invalid in the encoding. */
 export function createTextDecoder(encoding: 'utf-8' | 'utf-16le' | 'utf-16be'): { decode(bytes: Uint8Array): string } {
   return new TextDecoder(encoding, { fatal: true, ignoreBOM: true });
 }
 
-/** Returns the text of UTF-8 bytes. Never throws: broken sequences become U+FFFD. */
+/** Decodes UTF-8 bytes. Never throws: invalid sequences become U+FFFD. */
 export function bytesToText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** Returns the text of a range of UTF-8 bytes. Fast for short ASCII names. */
+/** Decodes a range of UTF-8 bytes. Fast for short ASCII names. */
 export function sliceToText(bytes: Uint8Array, start: number, end: number): string {
   if (end - start > 24) return decoder.decode(bytes.subarray(start, end));
   let text = '';

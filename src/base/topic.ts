@@ -9,13 +9,13 @@ import { describeGiven } from './option-checks.js';
  * segment is an error.
  */
 
-/** One pattern without alternatives: `a,b` gives two of them. */
+/** One pattern without alternatives. A pattern with `a,b` expands to two of these. */
 export interface TopicPattern {
   /** `*` and `**` are wildcards, all other segments are literal. */
   readonly segments: readonly string[];
   /** The `{name}` segments with their index in `segments`, where they are `*`. */
   readonly captures: readonly TopicCapture[];
-  /** The normal form. Patterns that match the same topics have the same text, whatever the names in braces are. */
+  /** The normal form. Patterns that match the same topics have the same `text`, regardless of their capture names. */
   readonly text: string;
   /** True when no segment is a wildcard, so that the pattern is a topic. */
   readonly exact: boolean;
@@ -37,7 +37,7 @@ export function normalizeTopic(topic: string): string {
   return addSlash(topic);
 }
 
-/** Returns what is wrong with a topic, or `undefined` when a program may publish on it. */
+/** Returns the reason why a topic is invalid, or `undefined` if a program may publish on it. */
 export function findTopicFault(topic: string): string | undefined {
   if (topic.length > topicLengthMax) return `it is longer than ${topicLengthMax} characters`;
   let segments = 1;
@@ -59,31 +59,31 @@ export function findTopicFault(topic: string): string | undefined {
   return segments > topicSegmentsMax ? `it has more than ${topicSegmentsMax} segments` : undefined;
 }
 
-/** Reads a pattern and expands its alternatives. Throws `invalid-topic`, which says what segment is wrong and why. */
+/** Parses a pattern and expands its alternatives. Throws `invalid-topic`, with the invalid segment and the reason. */
 export function parsePattern(text: string): readonly TopicPattern[] {
   assertText('a pattern', text);
   if (findTopicFault(text) === undefined) return [new PlainPattern(addSlash(text))];
   const { choices, captures } = readChoices(text);
   return expand(choices).map((whole, number) =>
-    // A capture is a wildcard.
+    // A capture is a wildcard, so a pattern with captures is never exact.
     captures.length === 0
       ? new PlainPattern(whole)
       : { segments: pickSegments(choices, number), captures, text: whole, exact: false },
   );
 }
 
-/** What `parsePattern` would make of a text. */
+/** The size of the result that `parsePattern` would return. */
 export interface PatternSize {
-  /** The number of patterns. */
+  /** Number of expanded patterns. */
   readonly count: number;
-  /** The characters of the longest one. */
+  /** Length of the longest expanded pattern, in characters. */
   readonly length: number;
   readonly segments: number;
-  /** See `TopicPattern`. */
+  /** True if no segment is a wildcard. */
   readonly exact: boolean;
 }
 
-/** Checks a pattern like `parsePattern`, and does not expand it. */
+/** Validates a pattern like `parsePattern`, and returns its size without expanding it. */
 export function measurePattern(text: string): PatternSize {
   assertText('a pattern', text);
   if (findTopicFault(text) === undefined) {
@@ -95,13 +95,13 @@ export function measurePattern(text: string): PatternSize {
   return { count, length, segments: choices.length, exact: !/[*+#{]/.test(text) };
 }
 
-/** The segments of all patterns that a pattern expands to. It throws like `parsePattern`, but expands nothing. */
+/** Counts the segments of all patterns that a pattern expands to, without expanding it. Throws like `parsePattern`. */
 export function countPatternSegments(text: string): number {
   const { count, segments } = measurePattern(text);
   return count * segments;
 }
 
-/** A pattern with the alternatives of each segment. */
+/** A parsed pattern before expansion: the alternatives of each segment, and the number of their combinations. */
 interface Choices {
   readonly choices: readonly (readonly string[])[];
   readonly captures: readonly TopicCapture[];
@@ -113,7 +113,7 @@ function readChoices(text: string): Choices {
     throw new ClusterError('invalid-topic', `pattern ${JSON.stringify(text.slice(0, 120))}: ${why}`);
   };
   if (text.length > topicLengthMax) fail(`it is longer than ${topicLengthMax} characters`);
-  // Several ** in a row mean the same as one, and a final # is one of them.
+  // Collapse consecutive ** into one. A final # counts as **.
   const raw = trimSlashes(text)
     .split('/')
     .filter((segment, index, all) => !(isDouble(segment, index, all) && all[index - 1] === '**'));
@@ -128,7 +128,7 @@ function readChoices(text: string): Choices {
   return { choices, captures, count };
 }
 
-/** A pattern without `{name}`. A node may have a million of them, so each keeps only its text. */
+/** A pattern without captures. A node may have a million of them, so each stores only its text. */
 export class PlainPattern implements TopicPattern {
   readonly text: string;
 
@@ -153,7 +153,10 @@ export class PlainPattern implements TopicPattern {
 
 const noCaptures: readonly TopicCapture[] = [];
 
-/** Says whether a topic matches a pattern, by the definition. Every faster way to match must give the same result. */
+/**
+ * Whether a topic matches a pattern. This is the reference implementation: every faster matcher must give the same
+ * result.
+ */
 export function matchesSegments(
   pattern: readonly string[],
   topic: readonly string[],
@@ -173,14 +176,14 @@ export function matchesSegments(
 }
 
 /**
- * Says whether a topic matches some alternative of a pattern as it was written, which MUST be valid. It expands and allocates nothing, and
- * reads the pattern at most once for each segment of the topic.
+ * Whether a topic matches any alternative of an unparsed pattern, which MUST be valid. It neither expands the pattern
+ * nor allocates, and reads the pattern at most once for each segment of the topic.
  */
 export function matchesPattern(pattern: string, topic: readonly string[]): boolean {
   const end = findPatternEnd(pattern);
   let at = pattern.charCodeAt(0) === slash ? 1 : 0;
   let index = 0;
-  // After a mismatch, the last `**` takes one more segment.
+  // Backtracking point: after a mismatch, the most recent `**` consumes one more segment.
   let retryAt = -1;
   let retryIndex = 0;
   for (;;) {
@@ -202,23 +205,26 @@ export function matchesPattern(pattern: string, topic: readonly string[]): boole
   }
 }
 
-/** The place behind the last segment of a written pattern. */
+/** Returns the offset just past the last segment of an unparsed pattern. */
 export function findPatternEnd(pattern: string): number {
   return pattern.charCodeAt(pattern.length - 1) === slash ? pattern.length - 1 : pattern.length;
 }
 
-/** The place of the segment after the one at `at` of a written pattern; its length after the last one. */
+/**
+ * Returns the offset of the segment after the one at `at` in an unparsed pattern, or the pattern's length if there is
+ * none.
+ */
 export function findNextSegment(pattern: string, at: number): number {
   const slashAt = pattern.indexOf('/', at);
   return slashAt < 0 ? pattern.length : slashAt + 1;
 }
 
-/** Says whether the segment at `at` of a written pattern is `**` or `#`. */
+/** Whether the segment at offset `at` of an unparsed pattern is `**` or `#`. */
 export function isDoubleAt(pattern: string, at: number): boolean {
   return pattern.charCodeAt(at) === 0x23 || pattern.startsWith('**', at);
 }
 
-/** Says whether the segment at `at` of a written pattern is a wildcard, or has `segment` among its alternatives. */
+/** Whether the segment at offset `at` of an unparsed pattern is a wildcard, or has `segment` among its alternatives. */
 export function takesSegment(pattern: string, at: number, segment: string): boolean {
   if (isWildcardCode(pattern.charCodeAt(at))) return true;
   let start = at;
@@ -242,7 +248,10 @@ export function readCaptures(pattern: TopicPattern, topic: string): Readonly<Rec
   return scanCaptures(pattern, topic) ?? searchCaptures(pattern, topic);
 }
 
-/** Reads the captures without splitting the topic. `undefined` for a pattern that needs a search. */
+/**
+ * Fast path of `readCaptures`, which does not split the topic. Returns `undefined` if the pattern needs
+ * `searchCaptures`.
+ */
 function scanCaptures({ segments, captures }: TopicPattern, topic: string): Record<string, string> | undefined {
   const found: Record<string, string> = {};
   let start = 1;
@@ -263,7 +272,7 @@ function scanCaptures({ segments, captures }: TopicPattern, topic: string): Reco
   return start > topic.length ? found : {};
 }
 
-/** -1 if the topic has another segment there, or none. */
+/** Returns the end offset of the topic segment at `start`, or -1 if there is none or it does not match `segment`. */
 function findSegmentEnd(topic: string, start: number, segment: string): number {
   if (start > topic.length) return -1;
   const isAny = segment === '*';
@@ -279,7 +288,7 @@ function findSegmentEnd(topic: string, start: number, segment: string): number {
 
 function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   const segments = topicToSegments(topic);
-  // The search is slowest where it finds nothing.
+  // The backtracking search is slowest when it fails, so check for a match first.
   const places = matchesPattern(pattern.text, segments) ? placeSegments(pattern.segments, segments, 0, 0) : undefined;
   if (places === undefined) return {};
   return Object.fromEntries(
@@ -288,8 +297,8 @@ function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<s
 }
 
 /**
- * Makes a safe segment of a name from outside, such as a device id or a user's input. Characters that have a meaning in topics become `%XX`,
- * so different names always give different segments. `segmentToText` is the inverse.
+ * Escapes an untrusted name, such as a device id or a user's input, for use as a topic segment. Characters that have a
+ * meaning in topics become `%XX`, so different names always give different segments. `segmentToText` is the inverse.
  */
 export function topicSegment(name: string): string {
   assertText('a name for a segment', name);
@@ -308,7 +317,7 @@ export function segmentToText(segment: string): string {
   return segment.replaceAll(/%([0-9A-F]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** A program in JavaScript may give anything. */
+/** Checks the type at run time, because a JavaScript caller can pass anything. */
 function assertText(what: string, given: unknown): void {
   if (typeof given !== 'string') {
     throw new ClusterError('invalid-topic', `${what} must be a string, not ${describeGiven(given)}`);
@@ -334,7 +343,6 @@ function trimSlashes(text: string): string {
   return text.slice(start, Math.max(start, end));
 }
 
-/** What `parseSegment` needs beside the segment. */
 interface SegmentContext {
   readonly index: number;
   readonly last: number;
@@ -342,7 +350,7 @@ interface SegmentContext {
   readonly fail: (why: string) => never;
 }
 
-/** Says whether a segment is `**`, or the `#` at the end that means the same. */
+/** Whether a segment is `**`, or a final `#`, which means the same. */
 function isDouble(segment: string, index: number, all: readonly string[]): boolean {
   return segment === '**' || (segment === '#' && index === all.length - 1);
 }
@@ -371,7 +379,10 @@ function parseSegment(segment: string, context: SegmentContext): readonly string
   return [...new Set(choices)];
 }
 
-/** Segments without alternatives are joined once for all texts. */
+/**
+ * Returns the text of every combination of alternatives. A run of segments without alternatives is joined once for all
+ * combinations.
+ */
 function expand(choices: readonly (readonly string[])[]): string[] {
   let texts = [''];
   let fixed = '';
@@ -384,11 +395,14 @@ function expand(choices: readonly (readonly string[])[]): string[] {
     texts = texts.flatMap((text) => parts.map((part) => text + part));
     fixed = '';
   }
-  // `join` makes a flat text, which needs less of the heap than a chain of parts.
+  // `join` creates a flat string, which uses less heap than the rope that concatenation creates.
   return texts.map((text) => [text, fixed].join(''));
 }
 
-/** The segments of the text that `expand` gives at this place. All patterns share their texts. */
+/**
+ * Returns the segments of the combination at index `number` in the result of `expand`. All patterns share the segment
+ * strings.
+ */
 function pickSegments(choices: readonly (readonly string[])[], number: number): string[] {
   let rest = number;
   const picked = choices.toReversed().map((choice) => {

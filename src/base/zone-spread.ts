@@ -1,9 +1,12 @@
-/** The zone that all of these are in. */
+/** Returns the zone if all entries are the same zone, and otherwise `undefined`. */
 export function findOnlyZone(zones: readonly (string | undefined)[]): string | undefined {
   return zones.every((zone) => zone === zones[0]) ? zones[0] : undefined;
 }
 
-/** Moves those to the front, in their order, whose zone is neither `own` nor that of an earlier one. Without zones, nothing moves. */
+/**
+ * Moves the first item of each zone other than `own` to the front, and otherwise preserves the order. Items without a
+ * zone are never moved to the front.
+ */
 export function spreadOverZones<T>(
   all: readonly T[],
   own: string | undefined,

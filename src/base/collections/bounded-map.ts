@@ -1,8 +1,14 @@
-/** A map that forgets the entry which was set longest ago, when it has more than `max`. Reading does not make an entry younger. */
+/**
+ * A map that evicts the least recently set entry when it has more than `max` entries. Reading does not refresh an
+ * entry.
+ */
 export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
   readonly #entries = new Map<Key, Value>();
   readonly #max: number;
-  /** One iterator serves many deletions, because a new one would pass all deleted entries again. */
+  /**
+   * Iterator at the oldest key. It is reused across evictions, because a new iterator would have to skip all deleted
+   * entries again.
+   */
   #oldest: Iterator<Key, undefined> | undefined;
   #setsSinceForgetting = 0;
 
@@ -22,7 +28,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
     return this.#entries.has(key);
   }
 
-  /** The entry becomes the youngest, also if its key is known. */
+  /** Sets an entry and makes it the newest, even if its key already exists. */
   set(key: Key, value: Value): void {
     const entries = this.#entries;
     const { size } = entries;
@@ -31,7 +37,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
       entries.set(key, value);
     }
     if (entries.size > this.#max) this.#forgetOldest();
-    // An iterator that does not move keeps every table alive that the map has had since.
+    // Drop an idle iterator, because it keeps alive every hash table that the map has had since it last advanced.
     else if (this.#oldest !== undefined && (this.#setsSinceForgetting += 1) > this.#max) this.#oldest = undefined;
   }
 
@@ -44,7 +50,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
     this.#oldest = undefined;
   }
 
-  /** The oldest comes first. */
+  /** Iterates from the oldest entry to the newest. */
   [Symbol.iterator](): Iterator<[Key, Value]> {
     return this.#entries.entries();
   }

@@ -47,7 +47,7 @@ export class BoundedQueue<T> {
     this.#size = 0;
   }
 
-  /** A remainder would take a division. */
+  /** Maps a position in the queue to an index of the ring buffer. It avoids `%`, which costs a division. */
   #placeOf(index: number): number {
     const place = this.#head + index;
     return place < this.#items.length ? place : place - this.#items.length;

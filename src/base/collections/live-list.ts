@@ -6,9 +6,9 @@ export interface Live<T> {
 }
 
 /**
- * A linked list of objects that live for a moment, thousands at a time; the links are fields of the objects. A `Set` is much slower
- * here: when it grows, its old table keeps pointing to the new one. One old table that the garbage collector has not reached
- * yet then keeps every later object alive.
+ * An intrusive doubly linked list for short-lived objects, thousands at a time. A `Set` is much slower here: when it
+ * grows, its old hash table still points to the new one, so one old table that the garbage collector has not reached
+ * yet keeps every later object alive.
  */
 export class LiveList<T extends Live<T>> {
   #newest: T | undefined;
@@ -23,7 +23,7 @@ export class LiveList<T extends Live<T>> {
     return this.#newest;
   }
 
-  /** `livePrevious` leads from it to the newer ones. */
+  /** The oldest item. Follow `livePrevious` from it to reach the newer ones. */
   get oldest(): T | undefined {
     return this.#oldest;
   }

@@ -1,15 +1,18 @@
-/** A shorter list is not worth a second reading. */
+/** Minimum length of a number list. For a shorter array, the extra pass is not worth its cost. */
 export const numberListMin = 64;
 
 const mark = Symbol('numbers');
 
 /**
- * A list in which V8 stores the numbers themselves. In other lists each fraction is an object, which takes three times the memory and which every
- * collection of garbage visits. Optimized code that has read both kinds of lists converts this kind to the other one, in one step. The hidden
- * property prevents that, because no list of the other kind has it.
+ * Creates an array in which V8 stores unboxed doubles. In a generic array each non-integer is a heap object, which
+ * takes three times the memory and is visited by every garbage collection.
+ *
+ * Optimized code that has read both kinds of array converts an array of doubles to the generic kind, in one blocking
+ * step. The hidden property prevents that, because no generic array has it.
  */
 export function createNumberList(count: number): number[] {
-  // If a program puts a text into a list from a literal, V8 gives all later lists of that literal the other kind.
+  // Use a copy: if user code stores a string in an array from a literal, V8 makes all later arrays of that literal
+  // generic.
   const list = [0.5].slice();
   Object.defineProperty(list, mark, { value: true });
   list.length = count;
@@ -17,8 +20,9 @@ export function createNumberList(count: number): number[] {
 }
 
 /**
- * Says whether a list comes from `createNumberList` and still has finite numbers alone, so that a walk can leave out its items. This loop sees only that
- * kind of list, and is many times faster than one that sees all kinds and makes an object of each fraction.
+ * Whether an array comes from `createNumberList` and still holds only finite numbers, so that a traversal can skip its
+ * items. The check sees only arrays of doubles, so it is many times faster than a loop that sees all kinds of array and
+ * boxes each number.
  */
 export function isNumberList(list: readonly unknown[]): boolean {
   return list.length >= numberListMin && mark in list && areFinite(list);

@@ -5,12 +5,13 @@ interface Entry<Item> {
   newer: Entry<Item> | undefined;
 }
 
-/** A queue that is older than this does not empty by itself. */
+/** A queue whose oldest item has waited longer than this is a standing queue, which will not drain by itself. */
 export const standingMs = 1000;
 
 /**
- * An adaptive LIFO queue: first in, first out, until the oldest item has waited a second, and then the newest first. Under overload, a FIFO queue
- * serves only requests whose senders are about to give up, so all work is wasted. The owner deletes the items that time out.
+ * An adaptive LIFO queue: it is FIFO until the oldest item has waited a second, and then serves the newest item first.
+ * Under overload, a FIFO queue serves only requests that are about to time out, so all work is wasted. The owner
+ * deletes the items that time out.
  */
 export class OverloadQueue<Item> {
   readonly #entries = new Map<Item, Entry<Item>>();
@@ -34,7 +35,7 @@ export class OverloadQueue<Item> {
     this.#entries.set(item, entry);
   }
 
-  /** Says whether the item was in the queue. */
+  /** Removes an item, and returns whether it was in the queue. */
   delete(item: Item): boolean {
     const entry = this.#entries.get(item);
     if (entry === undefined) return false;
@@ -46,7 +47,7 @@ export class OverloadQueue<Item> {
     return this.#entries.delete(item);
   }
 
-  /** Removes and returns the item whose turn it is. */
+  /** Removes and returns the next item: the oldest, or the newest under overload. */
   take(nowMs: number): Item | undefined {
     const entry = nowMs - (this.#oldest?.sinceMs ?? nowMs) > standingMs ? this.#newest : this.#oldest;
     if (entry !== undefined) this.delete(entry.item);

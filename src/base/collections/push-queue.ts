@@ -6,7 +6,10 @@ interface Waiting<T> {
   readonly reject: (error: ClusterError) => void;
 }
 
-/** Passes values that one side pushes to an iterator of the other side. The pushing side limits how many wait. `undefined` is no value. */
+/**
+ * Adapts a producer that pushes values to an async iterator with one reader. The queue is unbounded, so the producer
+ * must limit its `size`. Items cannot be `undefined`.
+ */
 export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<T, undefined> {
   readonly #items: T[] = [];
   readonly #onReturn: () => void;
@@ -18,7 +21,7 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
     this.#onReturn = onReturn;
   }
 
-  /** Items that wait. */
+  /** Number of queued items. */
   get size(): number {
     return this.#items.length;
   }
@@ -31,19 +34,19 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
     else waiting.resolve({ done: false, value: item });
   }
 
-  /** Forgets the items that wait. */
+  /** Discards the queued items. */
   clear(): void {
     this.#items.length = 0;
   }
 
-  /** Ends the iterator after the items that wait. */
+  /** Ends the iterator after the queued items. */
   end(): void {
     this.#isEnded = true;
     this.#waiting?.resolve({ done: true, value: undefined });
     this.#waiting = undefined;
   }
 
-  /** Ends the iterator with an error, after the items that wait. */
+  /** Ends the iterator with an error, after the queued items. */
   fail(error: ClusterError): void {
     if (this.#isEnded) return;
     this.#isEnded = true;

@@ -1,11 +1,12 @@
 /**
- * A map for tables of which each client or slot has its own, and which mostly have one entry or none. A `Map` takes 184 bytes also when it is empty, and
- * this one takes 48 until it gets a second entry. Keys are compared by `===`. A walk need not see the entries that are added meanwhile.
+ * A map for per-client or per-slot tables, which usually have at most one entry. Even an empty `Map` takes 184 bytes,
+ * while this takes 48 until it gets a second entry. Keys are compared with `===`. An iteration may miss entries that
+ * are added during it.
  */
 export class SmallMap<Key extends object | string | number, Value extends object | number | true> {
   #key: Key | undefined;
   #value: Value | undefined;
-  /** From the second entry on, it has all of them. */
+  /** Created for the second entry. From then on it holds all entries, and `#key` and `#value` are unused. */
   #map: Map<Key, Value> | undefined;
 
   get size(): number {

@@ -1,9 +1,9 @@
 import type { IsFull, Sliced } from '../time/slices.js';
 
-/** Items that are sorted in one step. */
+/** Number of items that are sorted without yielding. */
 const runLength = 512;
 
-/** `toSorted` with pauses: equal items keep their order. One comparison counts as a quarter of a step. */
+/** A stable merge sort like `toSorted`, which yields regularly. One comparison counts as a quarter of a step. */
 export function* sortInSlices<Item extends object>(
   items: readonly Item[],
   compare: (left: Item, right: Item) => number,

@@ -1,11 +1,14 @@
-/** The next items of one source, in the order of their keys. */
+/** One page of items from one source, sorted by key. */
 export interface SortedPage<T> {
   readonly items: readonly T[];
   /** The source was read up to this key, and may have more. `undefined` if it has no more. */
   readonly next?: string | undefined;
 }
 
-/** Joins pages that begin after the same key. The result ends where the first source may have more, or with `limit` items. Each key comes once. */
+/**
+ * Merges pages that begin after the same key, and removes duplicate keys. The result ends at the smallest `next` of the
+ * pages, or after `limit` items.
+ */
 export function mergePages<T>(
   pages: readonly SortedPage<T>[],
   keyOf: (item: T) => string,
@@ -24,7 +27,10 @@ export function mergePages<T>(
   };
 }
 
-/** The keys of several sorted sources, in one order. `read` gives the next `count` keys of a source, so each step looks at a few keys of each. */
+/**
+ * Merges the keys after `first` of several sorted sources. `read` returns the next `count` keys of a source, so each
+ * step reads only a few keys from each.
+ */
 export function* mergeKeys<Source>(
   sources: readonly Source[],
   first: string,

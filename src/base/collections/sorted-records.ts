@@ -1,17 +1,16 @@
-/** Something with a key. */
 export interface Keyed {
   readonly key: string;
 }
 
-/** A change moves at most this many records. */
+/** Maximum length of a chunk, which limits how many records an insertion or deletion moves. */
 const chunkLengthMax = 1024;
 
-/** Records in the order of their keys. They lie in chunks, because a change of one long list moves half of it. */
+/** Records sorted by key. They are stored in chunks, because a change to one long array would move half of it. */
 export class SortedRecords<Item extends Keyed> {
-  /** None is empty. */
+  /** The records, in key order. No chunk is empty. */
   readonly #chunks: Item[][] = [];
 
-  /** The records MUST be sorted, and their keys differ. */
+  /** The records MUST be sorted and have distinct keys. */
   constructor(sorted: readonly Item[] = []) {
     for (let at = 0; at < sorted.length; at += chunkLengthMax) this.#chunks.push(sorted.slice(at, at + chunkLengthMax));
   }
@@ -21,13 +20,13 @@ export class SortedRecords<Item extends Keyed> {
     return item?.key === key ? item : undefined;
   }
 
-  /** The first record whose key is not smaller. */
+  /** Returns the first record whose key is not less than `key`. */
   findFirst(key: string): Item | undefined {
     const chunk = this.#chunks[this.#findChunk(key)];
     return chunk?.[findKeyPlace(chunk, key)];
   }
 
-  /** Adds a record, or replaces the one of its key. */
+  /** Adds a record, or replaces the record with the same key. */
   set(item: Item): void {
     const index = this.#findChunk(item.key);
     const chunk = this.#chunks[index] ?? [];
@@ -47,7 +46,7 @@ export class SortedRecords<Item extends Keyed> {
     if (chunk.length === 0) this.#chunks.splice(index, 1);
   }
 
-  /** The records from a key on. They MUST NOT change meanwhile. */
+  /** Iterates over the records from `key` on. The collection MUST NOT change during the iteration. */
   *from(key: string): Generator<Item, void> {
     for (let index = this.#findChunk(key); index < this.#chunks.length; index += 1) {
       const chunk = this.#chunks[index] ?? [];
@@ -55,7 +54,7 @@ export class SortedRecords<Item extends Keyed> {
     }
   }
 
-  /** The first chunk that does not end before the key, or else the last one. */
+  /** Returns the index of the first chunk whose last key is not less than `key`, or else of the last chunk. */
   #findChunk(key: string): number {
     let low = 0;
     let high = this.#chunks.length - 1;
@@ -68,12 +67,12 @@ export class SortedRecords<Item extends Keyed> {
   }
 }
 
-/** The order of records whose keys differ. */
+/** Comparator for records with distinct keys. */
 export function compareKeys(left: Keyed, right: Keyed): number {
   return left.key < right.key ? -1 : 1;
 }
 
-/** The place of the first key that is not smaller, in records that are sorted by key. */
+/** Binary search for the index of the first record whose key is not less than `key`. */
 function findKeyPlace(records: readonly Keyed[], key: string): number {
   let low = 0;
   let high = records.length;

@@ -1,11 +1,12 @@
 /**
- * A map that grows in small steps. A `Map` copies all its entries when it grows, which takes many milliseconds at 100,000. The first
- * few thousand entries are in one map and need no hash; only they keep their order.
+ * A sharded map that avoids long rehashing pauses. A `Map` copies all its entries when it grows, which takes many
+ * milliseconds at 100,000 entries. The first few thousand entries share one map and need no hash. Only they keep their
+ * insertion order.
  */
 export class SplitMap<Key, Value extends object | true> {
   readonly #hashOf: (key: Key) => number;
   readonly #first = new Map<Key, Value>();
-  /** Empty until the first map is full. */
+  /** The shards, selected by the hash of the key. Empty until `#first` is full. */
   readonly #parts: Map<Key, Value>[] = [];
   #size = 0;
 

@@ -1,4 +1,4 @@
-/** Undoes a start that failed halfway, so that it leaves nothing behind. */
+/** A stack of cleanup steps that rolls back a startup which failed halfway. */
 export class UndoStack {
   readonly #steps: (() => Promise<void>)[] = [];
 
@@ -10,7 +10,7 @@ export class UndoStack {
   /** Runs every step once, the newest first. A step that fails does not keep the others from running. */
   async run(): Promise<void> {
     for (let step = this.#steps.pop(); step !== undefined; step = this.#steps.pop()) {
-      // Inside a promise, so that a step which throws at once is handled like one that rejects.
+      // Call the step inside a promise, so that a synchronous throw is handled like a rejection.
       await Promise.allSettled([Promise.resolve().then(step)]);
     }
   }

@@ -1,12 +1,16 @@
 import type { Clock } from '../clock.js';
 
-/** A timeout is this many times the slowest recent answer. */
+/** The timeout is this multiple of the slowest recent response time. */
 const margin = 4;
-/** The limit, in usual timeouts. One sick peer can have made all the slow answers. */
+/** Upper limit, as a multiple of the default timeout. All slow responses may have come from one unhealthy peer. */
 const growthMax = 3;
+/** How long an increased timeout stays in effect. */
 const memoryMs = 10_000;
 
-/** A timeout that grows while answers are slow. It is for calls whose fallback costs more than they do, and so would add to an overload. */
+/**
+ * A timeout that grows while responses are slow. It is for calls whose fallback costs more than the call, so that
+ * timing out would worsen an overload.
+ */
 export class AdaptiveTimeout {
   readonly #clock: Clock;
   readonly #usualMs: number;
@@ -18,12 +22,12 @@ export class AdaptiveTimeout {
     this.#usualMs = usualMs;
   }
 
-  /** The timeout of a call that begins at this time. */
+  /** Returns the timeout for a call that begins at `nowMs`. */
   at(nowMs: number): number {
     return nowMs < this.#grownUntil ? this.#grownMs : this.#usualMs;
   }
 
-  /** A call that was sent at this time has its answer. */
+  /** Records that the call sent at `sentMs` has just received its response. */
   answered(sentMs: number): void {
     const nowMs = this.#clock.now();
     const neededMs = Math.min(Math.ceil(margin * (nowMs - sentMs)), growthMax * this.#usualMs);

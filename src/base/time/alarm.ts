@@ -1,6 +1,6 @@
 import { type CancelTimer, type Clock, toMonotonicMs } from '../clock.js';
 
-/** One timer, which fires at the earliest time that was asked for. */
+/** A single timer that fires at the earliest of the requested times. */
 export class Alarm {
   readonly #clock: Clock;
   readonly #fire: () => void;
@@ -22,7 +22,7 @@ export class Alarm {
     });
   }
 
-  /** It cannot be set again. */
+  /** Cancels the timer permanently. Later calls of `set` have no effect. */
   stop(): void {
     this.#cancel?.();
     this.#atMs = -Infinity;

@@ -1,25 +1,26 @@
 import { drawUnit, type Random } from '../random.js';
 
-/** Exponential backoff: pauses that double after each failure. */
+/** Exponential backoff: delays that double after each failure. */
 export interface Backoff {
-  /** The first pause. */
+  /** The first delay. */
   readonly backoffMs: number;
-  /** The longest pause. */
+  /** The longest delay. */
   readonly backoffMaxMs: number;
 }
 
-/** How often, and after which pauses, work is tried. */
+/** A retry policy: the number of attempts, and the delays between them. */
 export interface Retry extends Backoff {
-  /** The number of tries, the first included. */
+  /** The number of attempts, including the first. */
   readonly attempts: number;
 }
 
 /**
- * The pause that follows `earlierPauses` others. With `random`, it is up to half shorter, so that many who failed together do not come
- * back together. It is never longer than `backoffMaxMs`. Leave `random` out where users are promised the exact times.
+ * Returns the delay that follows `earlierPauses` earlier delays, at most `backoffMaxMs`. With `random`, jitter shortens
+ * it by up to half, so that callers that failed together do not retry together. Omit `random` where users are promised
+ * exact times.
  */
 export function retryDelayMs(backoff: Backoff, earlierPauses: number, random?: Pick<Random, 'below'>): number {
-  // Without the limit the factor becomes infinite, and a pause of 0 times that is not a number.
+  // Limit the exponent: otherwise the factor overflows to infinity, and a delay of 0 times that is NaN.
   const fullMs = Math.min(backoff.backoffMaxMs, backoff.backoffMs * 2 ** Math.min(earlierPauses, 64));
   return random === undefined ? fullMs : fullMs * (0.5 + drawUnit(random) / 2);
 }
