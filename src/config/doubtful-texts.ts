@@ -2,8 +2,8 @@ import { isPair, isScalar, type Pair, Scalar, visit } from 'yaml';
 import { parseYaml } from './yaml.js';
 
 /**
- * Warnings for texts that look like a name, a topic, a list or a number, but are not. They may be meant, so the file is neither refused nor changed.
- * A warning never quotes the text, which may be a secret.
+ * Returns warnings for YAML strings that look like a name, a topic, a list or a number, but are not. They may be
+ * intentional, so the file is neither rejected nor changed. A warning never quotes the string, which may be a secret.
  */
 export function findDoubts({ file, text }: { readonly file: string; readonly text: string }): readonly string[] {
   const lines: string[] = [];
@@ -23,13 +23,16 @@ export function findDoubts({ file, text }: { readonly file: string; readonly tex
 }
 
 const doubtsMax = 10;
-/** Between braces, `n: 1,5` is `n: 1` and the name 5. */
+/** Warning for a decimal comma in a flow map, where YAML reads `n: 1,5` as `n: 1` and a key `5`. */
 const loneNumber = 'this number is a name without a value; write decimals with a dot, as in 1.5';
-/** Addresses have a colon. Their fields take commas. */
+/** Matches a word or a topic. It excludes addresses, which have a colon, because address fields accept commas. */
 const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
-/** Products take these without a value, as released, although the default may be the opposite of what was meant. */
+/**
+ * Matches the policy fields of a product. Released versions accept them without a value, although the default may be
+ * the opposite of what was meant.
+ */
 const policy = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
-/** Many countries write 1095 days as `1.095d`. */
+/** Matches an amount whose dot may be a thousands separator: many countries write 1095 days as `1.095d`. */
 const groupedAmount = /^[1-9]\d{0,2}\.\d{3} ?(?:ms|[smhd]|(?:sec|second|min|minute|hour|day)s?|[kmgt]i?b)$/i;
 
 function findNameDoubt(name: string, { value }: Pair): string | undefined {
@@ -50,7 +53,7 @@ function findDoubt(text: string, type: Scalar.Type | undefined): string | undefi
   if (type === Scalar.PLAIN && text.includes(',') && text.split(',').every((part) => wordOrTopic.test(part.trim()))) {
     return 'this is one string with commas; write a list as [a, b], or put the string in quotes';
   }
-  // Sentences and expressions have spaces inside, and spaces around them do no harm.
+  // Warn only about single words. Sentences and expressions contain spaces, and padding does them no harm.
   const isQuoted = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE;
   const isPadded = isQuoted && text !== text.trim() && /^\S+$/.test(text.trim());
   return isPadded ? 'this string begins or ends with a space; remove it, unless it is meant' : undefined;

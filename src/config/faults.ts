@@ -2,12 +2,12 @@ import { describeGiven } from '../base/option-checks.js';
 import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading, unitNameOf } from './field.js';
 import { durationToText, sizeToText } from './units.js';
 
-/** `retry.backoff` or `logins[0].kind`. */
+/** Formats a field path, such as `retry.backoff` or `logins[0].kind`. */
 export function pathToText(path: FieldPath): string {
   return path.map((step, index) => (typeof step === 'number' ? `[${step}]` : index === 0 ? step : `.${step}`)).join('');
 }
 
-/** Notes a mistake in a value. */
+/** Records an error for the value being read. `todo` tells the user how to fix it. */
 export function report(
   { path, options, faults }: Reading,
   todo: string,
@@ -20,7 +20,7 @@ export function report(
   return undefined;
 }
 
-/** Notes that a value is not what its field takes. */
+/** Records an error that says what the field expects and what was given. */
 export function reportExpected(field: Field, reading: Reading, about: FieldFault['about']): undefined {
   return report(reading, `give ${expectedOf(field)}, not ${describe(field, reading)}`, about);
 }
@@ -28,18 +28,18 @@ export function reportExpected(field: Field, reading: Reading, about: FieldFault
 function describe(field: Field, { value, typed, options }: Reading): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
-  // A secret may also stand in the wrong field: in a URL, or as the content of a file.
+  // A secret may also be in the wrong field: inside a URL, or as the content of a file.
   const isRisky = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
   const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
   return isRisky || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
 
-/** Whether a text has several lines, as a key has, or is a URL with a login or a query. */
+/** Whether a string has several lines, like a PEM key, or is a URL with credentials or a query. */
 export function mayHoldSecret(text: string): boolean {
   return text.includes('\n') || (text.includes('://') && /[@?]/.test(text));
 }
 
-/** What a field takes, as errors and the reference say it. */
+/** Describes what a field accepts, for error messages and the reference. */
 export function expectedOf(field: Field): string {
   if (field.traits.expected !== undefined) return field.traits.expected;
   const form = formOf(field);
@@ -86,7 +86,7 @@ function expectedInRange(form: Extract<Field['form'], { readonly least: number }
   return `a string${range(1, String, ' characters')}${pattern}`;
 }
 
-/** Whether a value has named fields. */
+/** Whether a value is an object other than an array or a typed array. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
 }

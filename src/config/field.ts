@@ -1,13 +1,16 @@
 import type { BareUnit, Duration, Size } from './units.js';
 
-/** Whether a field must be given, has a default, or may stay missing. */
+/** Whether a field is required, has a default (`usual`), or is optional. */
 export type Presence = 'required' | 'usual' | 'optional';
 
-/** The declaration of one value. A program gives `In`, and reading makes `Out` of it. A declaration is only data, so it costs nothing at the start. */
+/**
+ * The declaration of one configuration value. `In` is the type that a program passes, and `Out` is the type after
+ * reading. A declaration is plain data, so it costs nothing at startup.
+ */
 export interface Field<In = unknown, Out = unknown, Is extends Presence = Presence> {
   readonly form: Form;
   readonly traits: Traits;
-  /** Never set. It carries the types. */
+  /** A phantom property that only carries the types. It is never set. */
   readonly types?: { readonly given: In; readonly resolved: Out; readonly presence: Is };
 }
 
@@ -23,33 +26,46 @@ export interface Group<Fields extends Shape = Shape, Is extends Presence = Prese
   readonly shape: Fields;
 }
 
-/** What a program may give for a field. */
+/** The type that a program may pass for a field. */
 export type Given<F extends Field> = NonNullable<F['types']>['given'];
 
-/** What reading a field returns. */
+/** The type that reading a field returns. */
 export type Resolved<F extends Field> = NonNullable<F['types']>['resolved'];
 
-/** What every kind of field may declare. */
+/** The options that every kind of field accepts. */
 export interface Traits<In = unknown> {
-  /** The default, written as a program would give it. */
+  /** The default value, in the form that a program would pass. */
   readonly usual?: In;
   /** The field must be given. */
   readonly required?: boolean;
-  /** Older names, which are read but not shown. */
+  /** Older names of the field, which are accepted but not documented. */
   readonly aliases?: readonly string[];
-  /** The field is only read for old files and programs. Errors and the reference do not offer it. */
+  /**
+   * The field is deprecated, and accepted only for old files and programs. Errors and the reference do not suggest it.
+   */
   readonly isOld?: boolean;
-  /** For a group that has always taken this from programs: fields that are `null` count as not given, or unknown fields are dropped. */
+  /**
+   * Leniency of a group towards programs, for backward compatibility. With `null`, null fields count as absent. With
+   * `unknown`, unknown fields are ignored.
+   */
   readonly forgives?: 'null' | 'unknown';
-  /** For a field that has always taken `null`, also in files. It counts as not given. */
+  /** The field treats `null` as absent, also in files, for backward compatibility. */
   readonly takesNull?: boolean;
-  /** For a secret that is a URL: a variable after `=` in its query is escaped, so that it stays one parameter. */
+  /**
+   * The secret is a URL. A variable that follows `=` in its query is percent-encoded, so that it stays one parameter.
+   */
   readonly isUrl?: boolean;
-  /** Rewrites the value before it is read, for an old form of it. */
+  /** Rewrites the value before it is read, to support an older form. */
   readonly prepare?: (value: unknown) => unknown;
-  /** What errors ask for, in place of the words of the kind: `a topic, such as /a/b`. */
+  /**
+   * Describes the accepted values in errors, instead of the kind's own description. For example:
+   * `a topic, such as /a/b`.
+   */
   readonly expected?: string;
-  /** A text for `--help` and OpenAPI, which are made at run time. Schemas and the reference take the doc comment. */
+  /**
+   * Description for `--help` and OpenAPI, which are generated at run time. Schemas and the reference use the doc
+   * comment.
+   */
   readonly about?: string;
   /** The doc comment of the field. Only the build sets it, when it writes schemas and the reference. */
   readonly doc?: string;
@@ -67,7 +83,7 @@ export interface Range {
   readonly most: number;
 }
 
-/** A value that has no parts. */
+/** The form of a field that has no nested fields. */
 export type LeafForm =
   | ({ readonly kind: 'text'; readonly pattern: RegExp | undefined } & Range)
   | { readonly kind: 'name' | 'boolean' | 'address' }
@@ -79,7 +95,7 @@ export type LeafForm =
   | { readonly kind: 'data' }
   | { readonly kind: 'code'; readonly holds: (value: unknown) => boolean };
 
-/** What a field consists of. */
+/** The kind of a field, with its constraints and nested fields. */
 export type Form =
   | LeafForm
   | ({ readonly kind: 'list'; readonly item: Field; readonly single: boolean | 'commas' } & Range)
@@ -100,7 +116,10 @@ export type PresenceOf<T> = T extends { readonly required: true }
 /** The presence of a field. */
 export type PresenceIn<F extends Field> = NonNullable<F['types']>['presence'];
 
-/** `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `unitNameOf` does the same at run time. */
+/**
+ * Removes the unit from a name: `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `unitNameOf` does the same
+ * at run time.
+ */
 type WithoutUnit<Name, In> = [Duration] extends [In]
   ? Without<Name, 'Ms'>
   : [Size] extends [In]
@@ -113,19 +132,23 @@ type Without<Name, Unit extends string> = Name extends `${infer Stem}${Unit}`
     : never;
 type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name, Given<S[Name]>>, keyof S>;
 
-/** A name that ends in its unit takes a number, because the text has a name of its own. */
+/**
+ * The input type under a field's declared name. A name that contains its unit takes only a number, because a string
+ * such as `5s` goes under the short name.
+ */
 type GivenAt<S extends Shape, Name extends keyof S> = [UnitName<S, Name>] extends [never] ? Given<S[Name]> : number;
 type IsNeeded<S extends Shape, Name extends keyof S> =
   PresenceIn<S[Name]> extends 'required' ? ([UnitName<S, Name>] extends [never] ? true : false) : false;
 
 /**
- * The same as `To` for each name of a field. TypeScript keeps the doc comment of a mapped property only if the new key is assignable to the
- * old one. It decides that once, with `string` in place of `Name`, and then this type gives `From`. So `drain` has the hover text of `drainMs`.
+ * Evaluates to `To` for every field name, but keeps doc comments. TypeScript keeps the doc comment of a mapped property
+ * only if the new key is assignable to the old one. It checks that once, with `string` in place of `Name`, and then
+ * this type gives `From`. So `drain` gets the hover text of `drainMs`.
  */
 type Renamed<Name, From, To> = Name extends string ? (string extends Name ? From : To) : never;
 type Flat<T> = { [Name in keyof T]: T[Name] };
 
-/** What a program may give for these fields. */
+/** The object type that a program may pass for a shape. */
 export type GivenShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as IsNeeded<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
     readonly [Name in keyof S as IsNeeded<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
@@ -134,7 +157,7 @@ export type GivenShape<S extends Shape> = Flat<
   }
 >;
 
-/** What reading these fields returns. A field without a value and without a default is left out. */
+/** The object type that reading a shape returns. A field with neither a value nor a default is omitted. */
 export type ResolvedShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as PresenceIn<S[Name]> extends 'optional' ? never : Name]: Resolved<S[Name]> } & {
     readonly [Name in keyof S as PresenceIn<S[Name]> extends 'optional' ? Name : never]?: Resolved<S[Name]>;
@@ -144,33 +167,47 @@ export type ResolvedShape<S extends Shape> = Flat<
 /** Environment variables by name. */
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** The way to a value: names as they were typed, and positions in lists. */
+/** The path to a value: field names as the user wrote them, and list indexes. */
 export type FieldPath = readonly (string | number)[];
 
 /** How a value is read. */
 export interface ReadOptions {
   /**
-   * Where the value comes from. `code` needs the declared types. `text` (flags, variables, queries) also reads numbers and switches from strings.
-   * `file` does that too, and resolves secrets. @defaultValue 'code'
+   * Where the value comes from. `code` requires the declared types. `text` (flags, variables, queries) also parses
+   * numbers and booleans from strings. `file` does that too, and resolves secrets.
+   * @defaultValue 'code'
    */
   readonly from?: 'code' | 'text' | 'file';
-  /** Whose options these are, such as `createNode`. Errors then say `option port: …`. */
+  /** The owner of the options, such as `createNode`. Errors then say `option port: …`. */
   readonly of?: string;
-  /** Errors put this before each path, such as `['registry']`. */
+  /** Prefix of each path in errors, such as `['registry']`. */
   readonly path?: FieldPath;
-  /** The same value with each scalar as it was typed: `'0123'` for 123, and the name of the file for `!file`. */
+  /** The same value, with each scalar as its source text: `'0123'` for 123, and the file name for `!file`. */
   readonly typed?: unknown;
-  /** Leaves out what was not given, for definitions that are stored and compared. The result then lacks fields that its type has. */
+  /**
+   * Does not fill in defaults, for definitions that are stored and compared. The result may then be missing fields that
+   * its type declares.
+   */
   readonly withoutDefaults?: boolean;
   /** Drops unknown fields without an error, for inputs from nodes of a later version. */
   readonly allowsUnknown?: boolean;
-  /** A field with nothing after its colon counts as not given. With `except-data`, a field that takes any value keeps its `null`. @defaultValue it is refused */
+  /**
+   * Treats a field with nothing after its colon as absent. With `except-data`, a field that accepts any value keeps its
+   * `null`.
+   * @defaultValue it is refused
+   */
   readonly allowsEmpty?: boolean | 'except-data';
-  /** Errors do not show a string that is given in place of a switch, a list or a group. It may be a secret in the wrong line. */
+  /**
+   * Hides in errors a string that is given in place of a boolean, a list or a group. It may be a secret on the wrong
+   * line.
+   */
   readonly hidesTexts?: boolean;
   /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so this check is off by default. */
   readonly refusesGrouping?: boolean;
-  /** Completes a relative path. @defaultValue it stays as it is */
+  /**
+   * Resolves a relative path.
+   * @defaultValue it stays as it is
+   */
   readonly toPath?: (path: string) => string;
   /** The variables that secrets may name. @defaultValue their names are checked, and a stand-in takes the place of the value */
   readonly variables?: Variables | undefined;
@@ -178,37 +215,43 @@ export interface ReadOptions {
   readonly variablePrefix?: string;
   /** Returns the text of the file for `{ file: PATH }` in a `secret()`. @defaultValue that form is refused */
   readonly readFile?: (path: string) => string;
-  /** The document was stored before placeholders were resolved, so they stay its text. */
+  /** Treats placeholders as literal text, for a document that was stored before placeholders were supported. */
   readonly keepsPlaceholders?: boolean | undefined;
-  /** Gets a line for each placeholder that is kept. */
+  /** Receives a warning for each placeholder that is not expanded. */
   readonly warn?: ((message: string) => void) | undefined;
 }
 
-/** One mistake. The message begins with the name of the field. */
+/** One validation error. The message begins with the name of the field. */
 export interface FieldFault {
   readonly path: FieldPath;
   readonly message: string;
-  /** `type`: the value is of another kind altogether. `name`: the mistake is in the name of the field. */
+  /**
+   * What is wrong. `type`: the value has the wrong type. `name`: the name of the field is wrong. `value`: anything
+   * else.
+   */
   readonly about: 'type' | 'name' | 'value';
 }
 
-/** One value that is being read. */
+/** The value that is being read, with its path, its source text (`typed`), and the list that collects errors. */
 export interface Reading {
   readonly value: unknown;
   readonly typed: unknown;
   readonly path: FieldPath;
   readonly options: ReadOptions;
   readonly faults: FieldFault[];
-  /** The value stands under the name without `Ms`. */
+  /** The value was given under the name without `Ms`, so it must have a unit. */
   readonly needsUnit?: boolean;
 }
 
-/** The form of a field as people write it, before any conversion. */
+/** Returns the form of a field as users write it, before any conversion. */
 export function formOf({ form }: Field): Exclude<Form, { readonly kind: 'converted' }> {
   return form.kind === 'converted' ? formOf(form.from) : form;
 }
 
-/** The second name of a time or a size, under which it is written with a unit. There is none if another field has that name. */
+/**
+ * Returns the short name of a duration or size, under which it is written with a unit. Returns `undefined` if another
+ * field has that name.
+ */
 export function unitNameOf(shape: Shape, name: string, field: Field): string | undefined {
   const { kind } = formOf(field);
   if (kind !== 'duration' && kind !== 'size') return undefined;
@@ -216,7 +259,7 @@ export function unitNameOf(shape: Shape, name: string, field: Field): string | u
   return Object.hasOwn(shape, short) ? undefined : short;
 }
 
-/** Whether a secret may stand anywhere in the value of a field. */
+/** Whether a field contains a secret at any depth. */
 export function holdsSecret(field: Field): boolean {
   const form = formOf(field);
   if (form.kind === 'list' || form.kind === 'map') return holdsSecret(form.item);
@@ -226,7 +269,7 @@ export function holdsSecret(field: Field): boolean {
   return form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
 }
 
-/** Whether a file can give a field. */
+/** Whether a field can be set in a file, as opposed to only in code. */
 export function isData(field: Field): boolean {
   const form = formOf(field);
   if (form.kind === 'list' || form.kind === 'map') return isData(form.item);

@@ -2,8 +2,8 @@ import { optionError } from '../base/option-checks.js';
 import { type Duration, findDurationMs } from './units.js';
 
 /**
- * The milliseconds of an option that has two names, such as `ttl: '5m'` and `ttlMs`. It is for options of single calls, where reading a
- * declaration would cost too much. Throws `invalid-options`; the caller checks the range.
+ * Returns the milliseconds of an option that has two names, such as `ttl: '5m'` and `ttlMs`. It is for per-call
+ * options, where reading a field declaration would be too slow. Throws `invalid-options`. The caller checks the range.
  */
 export function findGivenMs(option: string, text: Duration | undefined, ms: number | undefined): number | undefined {
   if (text === undefined) return ms;

@@ -4,20 +4,29 @@ import { schemaOf } from './leaf-schema.js';
 import { bothCases } from './similar-names.js';
 import { durationToText, sizeToText } from './units.js';
 
-/** A JSON Schema of draft 7, which editors know best. */
+/** A JSON Schema of draft 7, which editors support best. */
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-/** Where a schema stands, and what it describes. */
+/** Where a schema is in its document, and which kind of input it describes. */
 export interface SchemaPlace {
-  /** A file may use every spelling, and write numbers for texts. JSON in a request has one name and one type for each field. */
+  /**
+   * True for a file, which may use every spelling of a name, and numbers in place of strings. JSON in a request has one
+   * name and one type for each field.
+   */
   readonly isFile: boolean;
-  /** The JSON pointer of this schema in its document. Further spellings refer to the first one by it. @defaultValue '#' */
+  /**
+   * The JSON pointer of this schema in its document. Alternative spellings use it to refer to the main one.
+   * @defaultValue '#'
+   */
   readonly pointer?: string;
-  /** The fields around this one, with their pointers, for fields that contain themselves. */
+  /** The enclosing fields with their pointers, so that a recursive field becomes a `$ref`. */
   readonly outer?: ReadonlyMap<Form, string>;
 }
 
-/** The JSON Schema of a field, with its descriptions and defaults. What only a program can give is left out. */
+/**
+ * Returns the JSON Schema of a field, with its descriptions and defaults. Fields that can only be set in code are
+ * omitted.
+ */
 export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new Map() }: SchemaPlace): JsonSchema {
   const form = formOf(field);
   const description = descriptionOf(field);
@@ -32,12 +41,12 @@ export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new
   };
 }
 
-/** What a field means, in one line. */
+/** Returns the description of a field, in one line. */
 export function descriptionOf({ traits: { doc, about } }: Field): string {
   return (doc ?? about ?? '').replace(/\s*@defaultValue\s+/, ' Default: ');
 }
 
-/** The default of a field; with `hasUnits`, as people write it. */
+/** Returns the default of a field. With `hasUnits`, a duration or size is formatted with its unit. */
 export function usualOf(field: Field, hasUnits: boolean): unknown {
   const { usual } = field.traits;
   const form = formOf(field);
@@ -79,15 +88,15 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
   return { anyOf: [one, { type: 'array', items: { $ref: `${place.pointer}/anyOf/0` } }] };
 }
 
-/** A schema that holds only for objects whose field `tag` is `word`. It stands under `else`. */
+/** Applies `schema` only to objects whose field `tag` is `word`. */
 export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonSchema {
-  // An object with `then` would count as a promise.
+  // The condition is negated to use `else`, because an object with `then` would be taken for a promise.
   return { if: { not: { type: 'object', required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
 }
 
 function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): JsonSchema {
   const properties: Record<string, unknown> = { ...given };
-  // Editors accept the names in a pattern, but do not offer them.
+  // Alternative spellings go into `patternProperties`, which editors accept but do not suggest.
   const patternProperties: Record<string, unknown> = {};
   const needed: (readonly string[])[] = [];
   for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
@@ -114,7 +123,10 @@ function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): Json
   };
 }
 
-/** Only the name with `Ms` says what a bare number means. */
+/**
+ * Returns the field as it applies under its short name. A bare number is rejected there, because only the name with
+ * `Ms` gives it a unit.
+ */
 function underUnitName(field: Field): Field {
   const form = formOf(field);
   return form.kind === 'duration' && form.bare === undefined ? { ...field, form: { ...form, bare: 'refused' } } : field;
@@ -161,7 +173,7 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   return isText ? { anyOf: [schema, { type: 'number' }, { type: 'boolean' }] } : schema;
 }
 
-/** The times that need no unit. -1 means no limit. */
+/** Returns the durations that need no unit: 0, and -1 (no limit) if the field allows it. */
 function listBareTimes(least: number): readonly (number | string)[] {
   return least < 0 ? [0, '0', -1] : [0, '0'];
 }

@@ -1,79 +1,116 @@
 import type { Clock } from '../clock.js';
 
-/** Clocks that are closer than this agree, and a smaller step is no jump. */
+/** Clocks that differ by at most this much agree, and a step of at most this size is not a jump. */
 const toleranceMs = 60_000;
-/** By this much the delay of an answer can falsify a vote on a healthy network. */
+/** The error that the latency of a response can add to a vote on a healthy network. */
 const voteDelayMs = 1000;
-/** A clock that has jumped is believed when it has stayed for this long. The time of another machine counts as long after it was read. */
+/**
+ * How long a clock must stay stable after a jump before it is trusted. A vote of another machine expires after the same
+ * time.
+ */
 export const probationMs = 3_600_000;
-/** The same while half of all clocks have not followed the jump: nobody knows which half is right, so the operator gets time. */
+/**
+ * The probation while half of all clocks have not followed the jump. Nobody knows which half is right, so the operator
+ * gets time to react.
+ */
 const disputedProbationMs = 86_400_000;
-/** A longer time between two runs of a node counts as a jump. */
+/** A longer gap between two runs of a node counts as a jump. */
 const downtimeMsMax = 86_400_000;
-/** A clock that is further from a better time does not give the stamps, and the time of a log goes back only by more than this. */
+/**
+ * A system clock that is further than this from the reference time can be overridden for timestamps. The timestamps of
+ * a log also go backwards only for a larger difference.
+ */
 export const lagMsMax = 86_400_000;
-/** A jump beyond this is hardly a suspend or a downtime. */
+/** A jump larger than this is unlikely to be a suspend or a downtime. */
 export const farMs: number = 90 * 86_400_000;
-/** The start of 2025. A clock before it was never set, so it gives no vote, and setting it is no jump. */
+/** The start of 2025. A clock before this date was never set, so it has no vote, and setting it is not a jump. */
 const unsetMs = 1_735_689_600_000;
 
-/** Why a clock is not believed. */
+/** Why the local clock is not trusted. */
 export interface ClockFault {
   /**
-   * `outvoted`: most machines have an earlier time, or most a later one. `disputed`: half of them have. `jumped`: it has moved against the monotonic
-   * clock. `downtime`: it has moved while the node was off.
+   * `outvoted`: a majority of machines is earlier, or a majority is later. `disputed`: half of them are. `jumped`: the
+   * clock has moved relative to the monotonic clock. `downtime`: it has moved while the node was off.
    */
   readonly kind: 'outvoted' | 'disputed' | 'jumped' | 'downtime';
-  /** How far it is ahead of that other time; negative if it is behind. */
+  /** How far the clock is ahead of the time it was compared with. Negative if it is behind. */
   readonly aheadMs: number;
 }
 
-/** What a node keeps for its next start. All but `servedMs` are wall times of the same moment. */
+/** The state that a node saves for its next start. All fields except `servedMs` are wall times of the same moment. */
 export interface ClockMemory {
   readonly wallMs: number;
   readonly believedMs: number;
-  /** The time that is believed next, and for how much of its probation it has stayed. */
+  /** The time that will be trusted next. `servedMs` is how much of its probation has passed. */
   readonly nextMs: number;
   readonly servedMs: number;
 }
 
-/** The base of another machine, and when it was heard. */
+/** The base of another machine's clock, and the monotonic time at which it was received. */
 interface Vote {
   readonly baseMs: number;
   readonly at: number;
-  /** The own clock has jumped since. If that was a suspend, the base is wrong. */
+  /** The local clock has jumped since this vote. If the jump was a suspend, `baseMs` is wrong. */
   isBeforeJump?: true;
 }
 
 /**
- * Compares the wall clock of a node with its monotonic clock, its last run and other machines. It says by how much the clock may be
- * wrong. A *base* is a wall time minus the monotonic time, so it is constant until its clock jumps. See docs/internals/clocks.md.
+ * Estimates how wrong the wall clock of a node may be, so that a bad clock neither corrupts timestamps nor deletes data
+ * early. `ClockWatch` feeds it the times of other machines (votes) and the state of the last run. The functions in
+ * `cautious-time.ts` query it.
+ *
+ * Clocks are compared by their *base*: wall time minus local monotonic time, which is constant until that clock jumps.
+ * There are three: the system clock's (`#ownMs`), the trusted one (`#believedMs`), and the median of all machines.
+ *
+ * Normally the first two are equal. After a jump, the trusted base keeps its old value while the new one is on
+ * probation (`#next`). The new base is trusted after an hour, or after a day if half of the clocks disagree.
+ *
+ * Deletions use the earliest of the three. Timestamps use the system clock unless it is wrong by more than a day. There
+ * is no timer: queries update the state. See docs/internals/clocks.md.
  */
 export class ClockCheck {
   readonly #clock: Pick<Clock, 'now' | 'wallMs'>;
   readonly #isTimeFake: () => boolean;
   readonly #onJump: () => void;
   readonly #votes = new Map<string, Vote>();
-  /** The bases of the votes in their order, and when the first of them ends. */
+  /** The bases of all votes, in ascending order. */
   #bases: readonly number[] = [];
+  /** Monotonic time at which the oldest vote expires. */
   #votesEndAt = Infinity;
+  /** Base of the system clock at the last check. */
   #ownMs: number;
+  /** The trusted base. After a jump it keeps its old value during the probation. */
   #believedMs: number;
-  /** A jump whose probation runs. Later jumps ahead wait behind it, so that a machine that often sleeps still gets on. */
+  /**
+   * The jump that is on probation. Later forward jumps queue behind it, so that a machine that often sleeps still
+   * catches up.
+   */
   #next: { readonly baseMs: number; readonly since: number } | undefined;
+  /** This process has observed a jump that is not trusted yet, as opposed to one while the node was off. */
   #hasJumped = false;
-  /** The clock has jumped away from a time that another machine had too. */
+  /** The clock has jumped away from a trusted time that another machine also had. */
   #hasLeftShared = false;
-  /** The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before it has gone back. */
+  /**
+   * The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before
+   * this time has itself gone backwards.
+   */
   #reachedMs = -Infinity;
+  /** Monotonic time of the last check. */
   #checkedAt: number;
-  /** The base of stamps. It is the own one, unless that is far from a better one. */
+  /** The base used for timestamps. It is `#ownMs`, unless that is far from the reference time. */
   #stampMs: number;
+  /** How far timestamps are ahead of the majority's time. It is 0 while the system clock is overridden. */
   #leadMs = 0;
-  /** For `toleranceMs` from this time of the machine on, the last check holds, which saves one for each event. */
+  /**
+   * System time of the last check. That check stays valid for `toleranceMs`, which avoids one check per event.
+   * `Infinity` disables this fast path.
+   */
   #plainFromMs = Infinity;
 
-  /** While `isTimeFake`, a test sets the clock, so its jumps are believed at once. `onJump` is called inside the call that notices one. */
+  /**
+   * While `isTimeFake` returns true, a test controls the clock, so its jumps are trusted immediately. `onJump` is
+   * called synchronously by the call that detects a jump.
+   */
   constructor(clock: Pick<Clock, 'now' | 'wallMs'>, isTimeFake: () => boolean, onJump: () => void) {
     this.#clock = clock;
     this.#isTimeFake = isTimeFake;
@@ -110,47 +147,53 @@ export class ClockCheck {
     return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
   }
 
-  /** True while the time of `stampMs` may be more than `farMs` ahead of the true time. */
+  /** True while timestamps may be more than `farMs` ahead of the true time. */
   isFarAhead(): boolean {
     return this.aheadMs() - Math.max(0, this.#ownMs - this.#stampMs) > farMs;
   }
 
-  /** The time to stamp with, while the machine shows `machineMs`. */
+  /** Returns the timestamp to use while the system clock shows `machineMs`. */
   stampMs(machineMs: number): number {
     if (this.#isPlain(machineMs)) return machineMs;
     this.#check();
     return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
   }
 
-  /** How far the time of `stampMs`, which is `wallMs`, is ahead of a time on which most machines agree; never negative. */
+  /**
+   * How far the current timestamp, `wallMs`, is ahead of the time on which a majority of machines agrees. Never
+   * negative.
+   */
   leadMs(wallMs: number): number {
     if (!this.#isPlain(wallMs)) this.#check();
     return this.#leadMs;
   }
 
-  /** By how much something with the time `sinceMs` may look older than it is, at the time of `stampMs`. */
+  /**
+   * How much older than it really is data with the timestamp `sinceMs` may appear, compared with the current timestamp.
+   */
   doubtMs(sinceMs: number): number {
     const doubtMs = Math.max(0, this.aheadMs() + (this.#stampMs - this.#ownMs));
-    // What got its time after the jump ages by the same clock.
+    // Data that was timestamped after the jump ages by the same clock, so its age is correct.
     return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
   }
 
-  /** Goes on from the `memory` of the last run. */
+  /** Resumes from the `memory` of the last run. */
   restore({ wallMs, believedMs, nextMs, servedMs }: ClockMemory): void {
     const now = this.#clock.now();
     const gapMs = this.#clock.wallMs() - wallMs;
-    // The downtime is unknown after a jump, so the old times go on from where they were.
+    // After a jump the downtime is unknown, so the saved times continue from where they stopped.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
     this.#believedMs = believedMs + shiftMs;
     this.#reachedMs = believedMs;
     this.#plainFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
-    // Downtime counts, or a program that runs for seconds would never get on. But one start alone ends no probation.
+    // Downtime counts towards the probation, or a program that runs for only seconds would never finish it. The cap
+    // keeps a single restart from ending it.
     const since = now - servedMs - Math.min(Math.max(gapMs, 0), probationMs / 2);
     this.#next = { baseMs: nextMs + shiftMs, since };
   }
 
-  /** Takes the present wall time of another machine. */
+  /** Records the current wall time of another machine as its vote. */
   hear(machine: string, wallMs: number): void {
     this.#check();
     const at = this.#checkedAt;
@@ -198,10 +241,12 @@ export class ClockCheck {
   #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
     const own = this.#ownMs;
     const isBelieved = agreedMs === undefined || !differ(agreedMs, this.#believedMs);
-    // The believed time goes on smoothly, while each new vote has another delay. But after a restart it can lack the downtime.
+    // Prefer the trusted time: it advances smoothly, while each vote has a different latency. But after a restart it
+    // may be missing the downtime.
     const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#believedMs) <= voteDelayMs;
     const betterMs = isClose ? this.#believedMs : agreedMs;
-    // A stamp that is too early loses data, so setting it back needs other machines, and none that have lost their time in a reboot.
+    // A timestamp that is too early loses data. So moving timestamps back needs other machines to agree, and those must
+    // not have lost their time in a reboot.
     const isOutvoted = leadMs > lagMsMax && this.#reachedMs - (betterMs + this.#checkedAt) <= lagMsMax;
     const isAhead = isOutvoted || (isBelieved && this.#hasLeftShared && own - betterMs > farMs);
     return (isAhead || betterMs - own > lagMsMax) && !this.#isTimeFake() ? betterMs : own;
@@ -214,13 +259,16 @@ export class ClockCheck {
     this.#votesEndAt = Math.min(...votes.map(({ at }) => at)) + probationMs;
   }
 
-  /** The median of all clocks, with the own one. An even number of clocks has two. */
+  /**
+   * Returns the median base of all clocks, including the local one. An even number of clocks has a low and a high
+   * median.
+   */
   #findMedian(which: 'low' | 'high'): number {
     const index = (this.#bases.length + (which === 'low' ? 0 : 1)) >> 1;
     return Math.min(Math.max(this.#ownMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
   }
 
-  /** The base that most clocks have, if there is one and this clock is not the only one. */
+  /** Returns the base on which a strict majority of clocks agrees, if there is one and there is at least one vote. */
   #findAgreed(): number | undefined {
     if (this.#bases.length === 0) return undefined;
     const medianMs = this.#findMedian('low');
@@ -229,7 +277,7 @@ export class ClockCheck {
     return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
   }
 
-  /** Only votes from after the last jump of the own clock confirm a lead. */
+  /** Returns how far the local clock is ahead of the majority. Only votes received since its last jump count. */
   #findLeadMs(agreedMs: number | undefined): number {
     if (agreedMs === undefined || !isLater(this.#ownMs, agreedMs)) return 0;
     const votes = [...this.#votes.values()].filter((vote) => !vote.isBeforeJump && !differ(vote.baseMs, agreedMs));
@@ -239,7 +287,7 @@ export class ClockCheck {
   #believe(now: number): void {
     const own = this.#ownMs;
     const { baseMs = own } = this.#next ?? {};
-    // A clock that has gone back, or has returned from behind, has not stayed.
+    // Restart the probation if the clock has gone backwards, or has moved forwards again after a backward jump.
     if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#believedMs)) this.#next = undefined;
     const next = this.#next;
     const isBack = own < this.#believedMs;

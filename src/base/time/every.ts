@@ -1,6 +1,9 @@
 import { after, type CancelTimer, type Clock } from '../clock.js';
 
-/** Calls `run` after each period, until it is cancelled, which `run` itself may do. Calls that a blocked process has missed are not made up for. */
+/**
+ * Calls `run` periodically until the timer is cancelled, which `run` itself may do. Calls missed while the process was
+ * blocked are skipped.
+ */
 export function every(clock: Clock, periodMs: number, run: () => void): CancelTimer {
   const plan = (): CancelTimer =>
     clock.setTimer(after(clock.now(), periodMs), () => {

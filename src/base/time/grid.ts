@@ -1,20 +1,23 @@
 import { type CancelTimer, type Clock, type MonotonicMs, setSharedTimer, toMonotonicMs } from '../clock.js';
 
 /**
- * Calls `run` once, when the wall clock next shows a multiple of `periodMs`. All work of such a moment shares one timer and one turn, so also
- * one write to each peer. Nodes whose clocks agree wake together. A step of the wall clock never makes the wait longer than the period.
+ * Calls `run` once, when the wall clock next reaches a multiple of `periodMs` (a grid point). All callbacks of a grid
+ * point share one timer and one turn of the event loop, and therefore one write to each peer. Nodes whose clocks agree
+ * wake together. A jump of the wall clock never makes the wait longer than the period.
  */
 export function atGrid(clock: Clock, periodMs: number, run: () => void): CancelTimer {
   const grid = gridOf(clock);
   return grid.add(grid.next(periodMs, 0), run);
 }
 
-/** The time at which `atGrid` would call. */
+/** Returns the time at which `atGrid` would fire. */
 export function nextOnGrid(clock: Clock, periodMs: number): MonotonicMs {
   return gridOf(clock).next(periodMs, 0);
 }
 
-/** Calls `run` at the last such moment before `at`. Returns `undefined`, and never calls, if that moment is over. */
+/**
+ * Calls `run` at the last grid point before `at`. Returns `undefined`, and never calls `run`, if that point has passed.
+ */
 export function atGridBefore(
   clock: Clock,
   periodMs: number,
@@ -29,8 +32,8 @@ export function atGridBefore(
 }
 
 /**
- * Like `every`, at the moments of `atGrid`: the first call comes within one period. Two calls are at least half a period apart, so a blocked
- * process does not make up for those that it has missed.
+ * Like `every`, but on the grid points of `atGrid`. The first call comes within one period. Calls are at least half a
+ * period apart, so calls missed while the process was blocked are skipped.
  */
 export function onGrid(clock: Clock, periodMs: number, run: () => void): CancelTimer {
   const grid = gridOf(clock);
@@ -44,7 +47,10 @@ export function onGrid(clock: Clock, periodMs: number, run: () => void): CancelT
 
 const grids = new WeakMap<Clock, Grid>();
 
-/** The wall clock counts whole milliseconds, so its distance from the monotonic one seems to vary. */
+/**
+ * Tolerance for the offset between the wall clock and the monotonic clock. The wall clock counts whole milliseconds, so
+ * the measured offset fluctuates.
+ */
 const jitterMs = 2;
 
 function gridOf(clock: Clock): Grid {
@@ -61,6 +67,7 @@ interface Moment {
 class Grid {
   readonly #clock: Clock;
   readonly #moments = new Map<MonotonicMs, Moment>();
+  /** Offset of the wall clock from the monotonic clock. It is updated only when it changes by more than `jitterMs`. */
   #aheadMs = Infinity;
 
   constructor(clock: Clock) {
@@ -71,7 +78,7 @@ class Grid {
     const now = this.#clock.now();
     const aheadMs = Math.ceil(this.#clock.wallMs() - now);
     if (Math.abs(aheadMs - this.#aheadMs) > jitterMs) this.#aheadMs = aheadMs;
-    // With fractions, a rounding error could name the present moment again and again.
+    // Use integers: with fractions, a rounding error could return the current grid point again and again.
     const wholeMs = Math.max(1, Math.floor(periodMs));
     const periods = Math.floor((Math.floor(now + leastMs) + this.#aheadMs) / wholeMs);
     return toMonotonicMs((periods + 1) * wholeMs - this.#aheadMs);
@@ -103,7 +110,7 @@ class Grid {
         work.run();
       }
     } finally {
-      // The works after one that threw still run.
+      // If a callback threw, schedule the remaining ones again.
       if (works.size > 0) moment.cancel = this.#setTimer(at, () => this.#run(at, moment));
     }
   }

@@ -6,16 +6,19 @@ interface Held {
   readonly bytes: number;
 }
 
-/** The work for what one sender has sent, such as the frames of a lane. It stays in order, from a long one until none waits. */
+/**
+ * A FIFO of sliced tasks for the messages of one sender, such as the frames of a lane. Once a task needs more than one
+ * slice, later tasks queue behind it until the queue is empty, which preserves their order.
+ */
 export class HeldWorks {
   readonly #queue: SliceQueue;
   readonly #held = new Set<Held>();
   #bytes = 0;
   #isRunning = false;
-  /** Takes the sender out of the queue. */
+  /** Removes this sender from the shared `SliceQueue`. Undefined while it is not queued there. */
   #leave: (() => void) | undefined;
 
-  /** The senders of a node share the queue, so that only one of them has most of a value in memory. */
+  /** The senders of a node share `queue`, so that only one of them at a time has a mostly decoded value in memory. */
   constructor(queue: SliceQueue) {
     this.#queue = queue;
   }
@@ -24,7 +27,10 @@ export class HeldWorks {
     return this.#held.size === 0;
   }
 
-  /** Begins the work now if none waits. When too many bytes wait, the oldest work is done at once, which makes the sender wait. */
+  /**
+   * Starts the task immediately if none is pending. When too many bytes are pending, the oldest tasks are finished
+   * synchronously, which applies backpressure to the sender.
+   */
   add(work: Sliced<void>, bytes: number): void {
     const wasEmpty = this.isEmpty;
     this.#held.add({ work, bytes });
@@ -33,7 +39,7 @@ export class HeldWorks {
     else if (this.#bytes > payloadBytesMax) this.#makeSpace();
   }
 
-  /** Does all that waits now. It does nothing when a held work has led to this call. */
+  /** Finishes all pending tasks synchronously. Does nothing when called from inside one of them. */
   finish(): void {
     if (this.#isRunning) return;
     this.#leave?.();
@@ -52,7 +58,10 @@ export class HeldWorks {
     this.#leave = this.#queue.add(this.#runOldest());
   }
 
-  /** After its oldest work a sender goes to the end of the queue, because it may never stop sending. */
+  /**
+   * Runs the oldest task, and then moves this sender to the back of the shared queue, so that a sender that never stops
+   * cannot starve the others.
+   */
   *#runOldest(): Sliced<void> {
     const [oldest] = this.#held;
     while (this.#runSlice()) {
@@ -65,7 +74,7 @@ export class HeldWorks {
     this.#leave = undefined;
   }
 
-  /** Returns true if work is left. */
+  /** Runs tasks in order until one yields. Returns true if work remains. */
   #runSlice(): boolean {
     this.#isRunning = true;
     try {

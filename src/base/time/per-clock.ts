@@ -1,6 +1,9 @@
 import type { Clock } from '../clock.js';
 
-/** Returns a function that gives the one value of a clock, and makes it at the first call. Each node has its own clock, so all its parts share that value. */
+/**
+ * Returns a getter for a lazily created singleton per clock. Each node has its own clock, so all components of a node
+ * share the value.
+ */
 export function perClock<Value extends object>(create: (clock: Clock) => Value): (clock: Clock) => Value {
   const values = new WeakMap<Clock, Value>();
   return (clock) => {

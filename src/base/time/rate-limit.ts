@@ -1,8 +1,8 @@
 import { BoundedMap } from '../collections/bounded-map.js';
 
 /**
- * A steady rate with a burst: a token bucket that begins full. To refuse what is above the rate, use `take`. To slow it down, use `spend`
- * and wait for `waitMs`. All times are of one clock.
+ * A token bucket that starts full. To reject what exceeds the rate, use `take`. To throttle instead, use `spend` and
+ * then wait for `waitMs`. All times must come from the same clock.
  */
 export class RateLimit {
   readonly #perMs: number;
@@ -10,14 +10,14 @@ export class RateLimit {
   #tokens: number;
   #atMs = -Infinity;
 
-  /** `perSecond` is above 0. With `Infinity` for both, nothing is limited. */
+  /** `perSecond` must be above 0. With `Infinity` for both arguments, nothing is limited. */
   constructor(perSecond: number, burst: number = perSecond) {
     this.#perMs = perSecond / 1000;
     this.#burst = burst;
     this.#tokens = burst;
   }
 
-  /** The amount that is free now. It is negative after more was spent than was free. */
+  /** Returns the number of available tokens. It is negative after `spend` has overdrawn the bucket. */
   available(nowMs: number): number {
     if (nowMs > this.#atMs) {
       this.#tokens = Math.min(this.#burst, this.#tokens + (nowMs - this.#atMs) * this.#perMs);
@@ -26,26 +26,32 @@ export class RateLimit {
     return this.#tokens;
   }
 
-  /** Counts one thing, or returns false if the rate does not allow it now. */
+  /** Takes one token, or returns false if none is available. */
   take(nowMs: number): boolean {
     if (this.available(nowMs) < 1) return false;
     this.#tokens -= 1;
     return true;
   }
 
-  /** Counts an amount, also if it is not free. */
+  /** Takes `amount` tokens, even if that overdraws the bucket. */
   spend(amount: number, nowMs: number): void {
     this.#tokens = this.available(nowMs) - amount;
   }
 
-  /** The time until an amount is free. With the amount 0, it is the time until all that was spent is paid for. */
+  /**
+   * Returns the time until `amount` tokens are available. With 0, that is the time until the bucket is no longer
+   * overdrawn.
+   */
   waitMs(nowMs: number, amount = 0): number {
     const missing = amount - this.available(nowMs);
     return missing > 0 ? missing / this.#perMs : 0;
   }
 }
 
-/** Allows a number of things in a period, which begins with the first of them. It suits limits that people read, such as lines a minute. */
+/**
+ * A fixed-window rate limit, whose window starts with its first event. It suits limits that are shown to people, such
+ * as lines per minute.
+ */
 export class WindowLimit {
   readonly #most: number;
   readonly #periodMs: number;
@@ -61,7 +67,7 @@ export class WindowLimit {
     return this.#used < this.#most || nowMs - this.#sinceMs >= this.#periodMs;
   }
 
-  /** Counts one thing, and says whether it is allowed. */
+  /** Counts one event, and returns whether it is within the limit. */
   take(nowMs: number): boolean {
     if (nowMs - this.#sinceMs >= this.#periodMs) {
       this.#sinceMs = nowMs;
@@ -72,18 +78,18 @@ export class WindowLimit {
   }
 }
 
-/** Allows each key once in a period. Above `keysMax` the oldest key is forgotten, and may pass too early. */
+/** Allows each key once per period. When the table is full, the oldest key is evicted, and may then pass too early. */
 export class KeyLimit {
   readonly #periodMs: number;
   readonly #passedAtMs: KeyTimes;
 
-  /** `keys` is their most, or a table with a limit of its own. */
+  /** `keys` is the maximum number of keys, or a table with its own limit. */
   constructor(periodMs: number, keys: number | KeyTimes) {
     this.#periodMs = periodMs;
     this.#passedAtMs = typeof keys === 'number' ? new BoundedMap(keys) : keys;
   }
 
-  /** Says whether the key may pass now. Its period then begins. */
+  /** Returns whether the key may pass now, and if so starts its period. */
   take(key: string, nowMs: number): boolean {
     if (nowMs - (this.#passedAtMs.get(key) ?? -Infinity) < this.#periodMs) return false;
     this.#passedAtMs.set(key, nowMs);
@@ -91,5 +97,5 @@ export class KeyLimit {
   }
 }
 
-/** A time for each key. It may forget keys. */
+/** A table with a time for each key. It may evict keys. */
 export type KeyTimes = Pick<BoundedMap<string, number>, 'get' | 'set' | 'delete'>;

@@ -6,36 +6,42 @@ import { perClock } from './per-clock.js';
 import { RateLimit } from './rate-limit.js';
 import { type Listen, waitFor } from './waiting.js';
 
-/** What happens between two attempts. */
+/** Controls the delay between two attempts. */
 export interface RetryPace {
-  /** A constant name. The retries of a node with the same name share a budget. */
+  /** Name of the retry budget, which must be a constant. All retries on a node with the same name share one budget. */
   readonly budget: string;
-  /** A number is a pause in milliseconds that does not grow. Jitter only shortens a pause. */
+  /** The delay between attempts: a backoff, or a fixed number of milliseconds. Jitter only shortens it. */
   readonly pause: number | Backoff;
-  /** Ends a pause early. The work MUST then end the retries. */
+  /** An event that ends the delay early. The next attempt MUST then end the retries. */
   readonly wake?: Listen;
-  /** Gets each failure that is retried. The first attempt is 1. What it throws ends the retries. */
+  /** Called for each failure that is retried. The first attempt is 1. If it throws, the retries end with that error. */
   readonly onRetry?: ((error: unknown, attempt: number) => void) | undefined;
 }
 
 /** Which failures are retried, and for how long. */
 export interface RetryPlan extends RetryPace {
   readonly isIdempotent: boolean;
-  /** The time of the last attempt. It interrupts none. A function is asked after each failure. */
+  /**
+   * Latest start of an attempt. A running attempt is not interrupted. A function is called again after each failure.
+   */
   readonly untilMs: number | (() => number);
-  /** For a caller that knows more about its errors than `classifyFailure`. */
+  /** Replaces `classifyFailure`, for a caller that knows more about its errors. */
   readonly classify?: (error: unknown) => FailureClass;
 }
 
-/** The burst covers a timeout of every slot at once. */
+/** Rate and burst of a retry budget. The burst is large enough for all slots to time out together. */
 const [retriesPerSecond, retriesBurst] = [100, 1000];
+/** Extra delay of a retry while its budget is empty. */
 const overBudget: Backoff = { backoffMs: 1000, backoffMaxMs: 1000 };
 
-/** The microsecond of the first retry differs between processes and repeats in a simulation. So jitter shifts no other random numbers. */
+/**
+ * A separate generator for jitter, so that retries do not shift other random sequences. Its seed is the microsecond of
+ * the first retry, which differs between processes but is reproducible in a simulation.
+ */
 const randomOf = perClock((clock) => new SeededRandom(clock.now() * 1000));
 const budgetsOf = perClock(() => new Map<string, RateLimit>());
 
-/** Runs work until it succeeds. Rejects with the last error if that allows no retry, or the time is over. */
+/** Runs `work` until it succeeds. Rejects with the last error if that is not retryable, or if `untilMs` has passed. */
 export async function retry<T>(clock: Clock, plan: RetryPlan, work: (attempt: number) => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -49,7 +55,10 @@ export async function retry<T>(clock: Clock, plan: RetryPlan, work: (attempt: nu
   }
 }
 
-/** For idempotent work whose errors no caller could handle: retries all of them. Resolves with `undefined` when it is no longer wanted. */
+/**
+ * Retries idempotent work after every error, for errors that no caller could handle. Resolves with `undefined` once
+ * `isWanted` returns false.
+ */
 export function retryWhile<T>(
   clock: Clock,
   { isWanted, ...pace }: RetryPace & { readonly isWanted: () => boolean },
@@ -59,13 +68,16 @@ export function retryWhile<T>(
   return retry<T | undefined>(clock, plan, (attempt) => (isWanted() ? work(attempt) : Promise.resolve(undefined)));
 }
 
-/** Says whether `retry` would go on after this error. */
+/** Whether `retry` would make another attempt after this error. */
 export function mayRetry(clock: Clock, plan: RetryPlan, error: unknown): boolean {
   const failure = (plan.classify ?? classifyFailure)(error);
   return (failure === 'not-executed' || (failure === 'unknown' && plan.isIdempotent)) && leftMs(clock, plan) > 0;
 }
 
-/** The pause of `retry`, also for timers and queues. Only an overload spends budget, and an empty budget only makes the pause longer. */
+/**
+ * Returns the delay that `retry` uses, for callers with their own timer or queue. Only an overload error spends budget,
+ * and an empty budget only lengthens the delay.
+ */
 export function retryPauseMs(clock: Clock, { budget, pause }: RetryPace, error: unknown, attempt = 1): number {
   const [random, budgets] = [randomOf(clock), budgetsOf(clock)];
   const limit = budgets.get(budget) ?? new RateLimit(retriesPerSecond, retriesBurst);

@@ -1,4 +1,4 @@
-/** Runs a task when those before it have ended. */
+/** Runs a task after all earlier tasks have settled. */
 export type Serializer = <T>(task: () => Promise<T>) => Promise<T>;
 
 /** Returns a function that runs tasks one after the other. A task that fails does not stop the later ones. */
@@ -11,7 +11,10 @@ export function createSerializer(): Serializer {
   };
 }
 
-/** The same for tasks with owners, which take turns. The next task of an owner waits for at most one task of each other owner. */
+/**
+ * Like `createSerializer`, but round-robin among owners. The next task of an owner waits for at most one task of each
+ * other owner.
+ */
 export function createFairSerializer(): <T>(owner: string | undefined, task: () => Promise<T>) => Promise<T> {
   const inTurn = createSerializer();
   const lasts = new Map<string | undefined, Promise<unknown>>();

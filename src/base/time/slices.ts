@@ -1,9 +1,12 @@
 import type { Clock } from '../clock.js';
 
-/** Long work that can pause. It yields after some milliseconds of work, which it counts in steps and not by a clock. */
+/**
+ * A long task, written as a generator so that it can pause. It yields after a few milliseconds of work (a slice), which
+ * it measures by counting steps instead of reading a clock.
+ */
 export type Sliced<Result> = Generator<undefined, Result, undefined>;
 
-/** Does all of the work now. */
+/** Runs a task to completion synchronously. */
 export function finishNow<Result>(work: Sliced<Result>): Result {
   for (;;) {
     const step = work.next();
@@ -11,7 +14,7 @@ export function finishNow<Result>(work: Sliced<Result>): Result {
   }
 }
 
-/** Does the work with a call of `pause` between its slices. */
+/** Runs a task to completion, and awaits `pause` between its slices. */
 export async function finishWithPauses<Result>(work: Sliced<Result>, pause?: () => Promise<void>): Promise<Result> {
   for (;;) {
     const step = work.next();
@@ -20,10 +23,10 @@ export async function finishWithPauses<Result>(work: Sliced<Result>, pause?: () 
   }
 }
 
-/** Counts steps, by default one. It returns true when the work must pause. */
+/** Counts steps, one by default. Returns true when the slice is full and the task must yield. */
 export type IsFull = (steps?: number) => boolean;
 
-/** Returns a function that counts steps. It returns true when a slice is full, and then counts for the next one. */
+/** Creates a step counter. It returns true when a slice is full, and then starts counting the next slice. */
 export function countSteps(stepsPerSlice: number): IsFull {
   let left = stepsPerSlice;
   return (steps = 1) => {
@@ -34,7 +37,10 @@ export function countSteps(stepsPerSlice: number): IsFull {
   };
 }
 
-/** Makes slices of work that yields after each small step. So its parts need no common counter. */
+/**
+ * Groups a task that yields after every small step into slices of `stepsPerSlice`, so that its subroutines need no
+ * shared counter.
+ */
 export function* joinSteps<Result>(work: Sliced<Result>, stepsPerSlice: number): Sliced<Result> {
   const isFull = countSteps(stepsPerSlice);
   for (;;) {
@@ -44,18 +50,23 @@ export function* joinSteps<Result>(work: Sliced<Result>, stepsPerSlice: number):
   }
 }
 
-/** Like `afterTurn`, for work that plans itself again. The clock of Node.js has two rounds in each turn, and would run such work twice. */
+/**
+ * Like `afterTurn`, for a callback that reschedules itself. The Node.js clock runs two rounds of `afterTurn` callbacks
+ * per turn, and would otherwise run such a callback twice.
+ */
 export function endTurnWith(clock: Clock, run: () => void): void {
   clock.afterTurn(() => clock.afterTurn(run));
 }
 
 /**
- * Runs works one after the other, with other events between their slices. So many works hold the event loop no longer than one, and only one has
- * unfinished results in memory. Its users limit how many wait.
+ * Runs sliced tasks one after the other, and lets other events run between slices. Many tasks thus block the event loop
+ * no longer than one, and only one has partial results in memory. The queue is unbounded, so its callers must limit it.
  */
 export class SliceQueue {
   readonly #clock: Clock;
-  /** Each runs the next slice of a work, and returns true after the last one. */
+  /**
+   * The queued tasks, oldest first. Each function runs the next slice of its task, and returns true after the last one.
+   */
   readonly #waiting = new Set<() => boolean>();
   #isPlanned = false;
 
@@ -63,7 +74,10 @@ export class SliceQueue {
     this.#clock = clock;
   }
 
-  /** Adds work that MUST NOT throw. It begins after this call. The returned function drops what is left of it. */
+  /**
+   * Queues a task, which MUST NOT throw. It starts after this call returns. The returned function cancels the rest of
+   * the task.
+   */
   add(work: Sliced<void>): () => void {
     const proceed = (): boolean => work.next().done === true;
     this.#waiting.add(proceed);
@@ -71,12 +85,12 @@ export class SliceQueue {
     return () => void this.#waiting.delete(proceed);
   }
 
-  /** Settles like the work. */
+  /** Queues a task, and returns a promise of its result or error. */
   run<Result>(work: Sliced<Result>): Promise<Result> {
     return new Promise((resolve, reject) => void this.add(settle(work, resolve, reject)));
   }
 
-  /** Resolves in the place of one slice. */
+  /** Waits in the queue like a task of one slice, and resolves when that slice would run. */
   awaitTurn(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.add(() => {

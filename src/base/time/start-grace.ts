@@ -1,10 +1,16 @@
 import { readField } from '../errors.js';
 import { isTransient } from '../failures.js';
 
-/** Nodes that start together wait for each other. For this time after a start, such a wait is no reason for a warning. */
+/**
+ * Grace period after a node starts. Nodes that start together wait for each other, and during this period such a wait
+ * causes no warning.
+ */
 export const startGraceMs = 15_000;
 
-/** True if other nodes can cause this error only because they still start. The caller must try again, so that a lasting fault gets its warning. */
+/**
+ * Whether an error may only mean that other nodes are still starting. The caller must retry, so that a persistent error
+ * still gets its warning.
+ */
 export function isStartWait(error: unknown, sinceStartMs: number): boolean {
   const code = readField(error, 'code');
   return sinceStartMs < startGraceMs && (isTransient(error) || code === 'not-found' || code === 'conflict');

@@ -1,21 +1,29 @@
 import type { CancelTimer, Clock } from '../clock.js';
 import { atGrid, nextOnGrid } from './grid.js';
 
-/** What a `Ticker` runs. */
+/** The periodic task that a `Ticker` runs. */
 export interface TickerUser {
   readonly tickMs: number;
   tick(): void;
-  /** Asked after a tick, when nothing has happened for two seconds. Returns a longer period, or `undefined` if work may be due. */
+  /**
+   * Called after a tick, once there has been no activity for two seconds. Returns a longer period, or `undefined` if
+   * work may be due.
+   */
   rest(): number | undefined;
 }
 
-/** Ticks often while something happens, and rarely when nothing does. It never stops, so work that nobody has announced is only late. */
+/**
+ * A periodic timer that ticks fast during activity and slowly when idle. It keeps ticking while idle, so work for which
+ * nobody called `wake` is only delayed.
+ */
 export class Ticker {
   readonly #clock: Clock;
   readonly #user: TickerUser;
   #cancel: CancelTimer | undefined;
   #dueAt = Infinity;
+  /** Whether `wake` was called since the last tick. */
   #isWoken = true;
+  /** Time of the last tick that saw activity. */
   #wokenAt = 0;
   #isResting = false;
   #isStopped = false;
@@ -29,18 +37,18 @@ export class Ticker {
     this.#plan(this.#user.tickMs);
   }
 
-  /** Something has happened, so the next tick comes within `tickMs`. Cheap enough for each message. */
+  /** Signals activity, so that the next tick comes within `tickMs`. Cheap enough to call for every message. */
   wake(): void {
     this.#isWoken = true;
     if (!this.#isResting) return;
     this.#isResting = false;
-    // A tick that is overdue stays, because its delay shows that the process was blocked.
+    // Do not reschedule an overdue tick, because its lateness shows that the process was blocked.
     if (nextOnGrid(this.#clock, this.#user.tickMs) >= this.#dueAt) return;
     this.#cancel?.();
     this.#plan(this.#user.tickMs);
   }
 
-  /** It cannot be started again. */
+  /** Stops the ticker permanently. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel?.();
@@ -69,6 +77,7 @@ export class Ticker {
   };
 }
 
+/** Time without activity after which the ticker may slow down. */
 const calmMs = 2000;
-/** A process whose timers are later than this is not idle, whatever keeps it busy. */
+/** A tick that is later than this counts as activity: something is keeping the process busy. */
 const lateMs = 50;

@@ -1,6 +1,6 @@
 /**
- * Items by their time, the earliest first, and those of one time in the order in which they were added. It is a binary heap and sets no
- * timer. For many deadlines that are usually cancelled, take a `TimerWheel`.
+ * A priority queue of items by time, earliest first, with ties in insertion order. It is a binary heap and sets no
+ * timer. For many deadlines that are usually cancelled, use a `TimerWheel`.
  */
 export class TimerQueue<Item> {
   #entries: Entry<Item>[] = [];
@@ -10,7 +10,7 @@ export class TimerQueue<Item> {
     return this.#entries.length;
   }
 
-  /** The earliest time. It is infinite if the queue is empty. */
+  /** The earliest time, or `Infinity` if the queue is empty. */
   get nextMs(): number {
     return this.#entries[0]?.atMs ?? Infinity;
   }
@@ -32,7 +32,7 @@ export class TimerQueue<Item> {
     if (first === undefined || first.atMs > untilMs) return undefined;
     const last = entries.pop();
     if (last === undefined || last === first) return first.item;
-    // The hole sinks to a leaf, where the last entry usually belongs.
+    // Move the hole down to a leaf, and sift the last entry up from there, because it usually belongs near the bottom.
     let hole = 0;
     for (let left = entries[1]; left !== undefined; left = entries[2 * hole + 1]) {
       const right = entries[2 * hole + 2];
@@ -44,7 +44,7 @@ export class TimerQueue<Item> {
     return first.item;
   }
 
-  /** Removes all items that fail the test. It looks at every item. */
+  /** Removes all items that fail the test. It scans the whole queue. */
   keep(test: (item: Item) => boolean): void {
     const kept = this.#entries.filter(({ item }) => test(item));
     this.#entries = [];

@@ -15,20 +15,26 @@ export interface WheelEntry {
   wheelTick: number;
 }
 
-/** Options of a wheel. */
 export interface TimerWheelOptions {
-  /** The most milliseconds by which `onDeadline` is late. It is never early. @defaultValue 10 */
+  /**
+   * Resolution of the wheel: the most by which `onDeadline` is late. It is never early.
+   * @defaultValue 10
+   */
   readonly tickMs?: number;
 }
 
 /**
- * Thousands of deadlines with one timer of the clock: a hierarchical timing wheel (Varghese and Lauck 1987, scheme 7).
- * Level 0 has a slot for each of the current 64 ticks, level 1 for each 64 of the current 4096 ticks, and so on. An entry is in the lowest
- * level that reaches its tick. When the time of a higher slot begins, its entries move to lower levels, so an entry moves at most four
- * times. Setting and cancelling a deadline changes a few links of a list and allocates nothing.
+ * Manages thousands of deadlines with a single clock timer: a hierarchical timing wheel (Varghese and Lauck 1987,
+ * scheme 7).
  *
- * Entries with the same tick are called in the order in which they were set. The timer is set for the next slot that is not empty.
- * An empty wheel leaves its timer set if the clock allows that, because otherwise each lone call would set and clear a timer of Node.js.
+ * Level 0 has one slot for each of the current 64 ticks, level 1 has one for every 64 of the current 4096 ticks, and so
+ * on. An entry is in the lowest level that covers its tick. When the time of a higher slot begins, its entries cascade
+ * to lower levels, so an entry moves at most four times. Setting or cancelling a deadline changes a few list links and
+ * allocates nothing.
+ *
+ * Entries with the same tick are called in the order in which they were set. The timer is armed for the next non-empty
+ * slot. An empty wheel leaves its timer armed if the clock allows that, because otherwise each isolated call would set
+ * and clear a Node.js timer.
  */
 export class TimerWheel {
   readonly #clock: Clock;
@@ -38,17 +44,25 @@ export class TimerWheel {
   readonly #tails: (WheelEntry | undefined)[] = emptySlots(slotCount);
   readonly #levelSizes: number[] = spans.map(() => 0);
   #size = 0;
-  /** The current tick: the entries of all earlier ones were called. */
+  /** The current tick. The entries of all earlier ticks have been called. */
   #tick = 0;
+  /** The tick for which the timer is armed, or `Infinity`. */
   #armedTick = Number.POSITIVE_INFINITY;
   #cancelTimer: CancelTimer | undefined;
+  /** True while due entries are being called. The timer is armed again only afterwards. */
   #isCalling = false;
+  /** True while a call of `#disarmEmpty` is scheduled. */
   #isDisarmDue = false;
-  /** The wheel is empty, and has not cancelled its timer. */
+  /** The wheel is empty, but has left its timer armed. */
   #isTimerLeft = false;
-  /** The tick of the last deadline, the current tick then, and the slot that was found: the deadlines of many calls have the same tick. */
+  /**
+   * The value of `#tick` when the last deadline was placed, or -1. While `#tick` is unchanged, `#sameTick` and
+   * `#sameSlot` are a valid cache, which helps because many calls have their deadline in the same tick.
+   */
   #sameFrom = -1;
+  /** Tick of the last deadline that was placed. */
   #sameTick = 0;
+  /** Slot of `#sameTick`. */
   #sameSlot = 0;
 
   constructor(clock: Clock, options: TimerWheelOptions = {}) {
@@ -58,16 +72,18 @@ export class TimerWheel {
     assert(this.#tickMs > 0, 'a tick longer than 0 ms');
   }
 
-  /** Entries that have a deadline. */
+  /** Number of entries that have a deadline. */
   get size(): number {
     return this.#size;
   }
 
-  /** Sets the deadline of an entry, or replaces it. One in the past is due at the next tick, never inside this call. */
+  /**
+   * Sets or replaces the deadline of an entry. A deadline in the past fires at the next tick, never inside this call.
+   */
   set(entry: WheelEntry, at: MonotonicMs): void {
     assert(Number.isFinite(at), 'a finite deadline');
     if (entry.wheelSlot >= 0) this.#unlink(entry);
-    // A test that has replaced the timers meanwhile could not advance the old one.
+    // If a test has installed fake timers in the meantime, it could not advance the old timer.
     if (this.#isTimerLeft && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
     this.#isTimerLeft = false;
     if (this.#hasSameSlot(at)) {
@@ -101,7 +117,7 @@ export class TimerWheel {
     this.#disarm();
   }
 
-  /** Calls `onDeadline` of every entry now, because its owner stops. */
+  /** Calls `onDeadline` of every entry immediately, for an owner that is stopping. */
   expireAll(): void {
     for (let slot = 0; slot < slotCount; slot += 1) {
       for (let entry = this.#heads[slot]; entry !== undefined; entry = this.#heads[slot]) {
@@ -112,13 +128,19 @@ export class TimerWheel {
     this.#disarm();
   }
 
-  /** If so, the timer is already set for that slot or an earlier one, because it has not changed since the slot was found. */
+  /**
+   * Whether a deadline falls in the cached slot. If so, the timer is already armed for that slot or an earlier one,
+   * because disarming invalidates the cache.
+   */
   #hasSameSlot(at: MonotonicMs): boolean {
     if (this.#tick !== this.#sameFrom || this.#cancelTimer === undefined) return false;
     return at <= this.#timeOf(this.#sameTick) && at > this.#timeOf(this.#sameTick - 1);
   }
 
-  /** For an entry in an earlier slot than the timer is set for. The wheel first moves to the present, where a lower level may reach the entry. */
+  /**
+   * Rearms the timer for an entry whose slot is earlier than the armed one. The wheel first advances to the present,
+   * where a lower level may cover the entry.
+   */
   #catchUpAndArm(entry: WheelEntry): void {
     const nowTick = this.#nowTick();
     if (nowTick > this.#tick && nowTick < this.#armedTick) {
@@ -139,7 +161,10 @@ export class TimerWheel {
     this.#cancelTimer = setSharedTimer(this.#clock, this.#timeOf(tick), this.#turn);
   }
 
-  /** Waits for the end of the turn: received answers often empty the wheel, and the next calls fill it again at once. */
+  /**
+   * Disarms at the end of the turn, if the wheel is still empty. Responses often empty the wheel, and the next calls
+   * refill it immediately.
+   */
   #disarmSoon(): void {
     if (this.#isDisarmDue || this.#cancelTimer === undefined) return;
     this.#isDisarmDue = true;
@@ -169,7 +194,7 @@ export class TimerWheel {
         this.#moveDown();
         this.#callDue();
       }
-      // No entry is between this tick and the present, so the others keep their levels.
+      // No entry lies between this tick and the present, so skipping ahead does not change the level of any entry.
       this.#tick = Math.max(this.#tick, nowTick);
     } finally {
       this.#isCalling = false;
@@ -184,7 +209,7 @@ export class TimerWheel {
     return this.#timeOf(tick) > now ? tick - 1 : tick;
   }
 
-  /** The first tick that is not before a time. The division may be wrong by a rounding error, which is corrected here. */
+  /** Returns the first tick that is not before `at`, corrected for any rounding error of the division. */
   #tickAt(at: MonotonicMs): number {
     const tick = Math.ceil((at - this.#originMs) / this.#tickMs);
     if (this.#timeOf(tick) < at) return tick + 1;
@@ -205,7 +230,8 @@ export class TimerWheel {
       for (let entry = this.#heads[slot]; entry !== undefined; entry = this.#heads[slot]) {
         this.#unlink(entry);
         this.#link(entry);
-        // An entry beyond the last level may come into the same slot again, behind the last one.
+        // An entry beyond the range of the last level may be appended to the same slot again, so stop at the original
+        // tail.
         if (entry === last) break;
       }
     }
@@ -287,7 +313,7 @@ export class TimerWheel {
       level += 1;
       span *= slotsPerLevel;
     }
-    // Entries beyond the last level wait in its last slot and move on from there.
+    // An entry beyond the range of the last level waits in its farthest slot, and is placed again from there.
     const farthest = this.#tick + (slotsPerLevel - 1) * span;
     const shown = level === top ? Math.min(tick, farthest) : tick;
     return level * slotsPerLevel + (Math.floor(shown / span) % slotsPerLevel);

@@ -8,18 +8,22 @@ interface Waiting {
 }
 
 interface TurnBudgetOptions {
-  /** Called after each renewal, for a user that keeps its own queue. */
+  /** Called after each renewal of the budget, for a caller that has its own queue. */
   readonly onRenew?: () => void;
   /**
-   * For background work: the budget is renewed by a timer, `pauseMs` after work had to wait, and not at the end of the turn. Long turns make that
-   * timer late. So that the work keeps up, it then gets `costPerMs` for the time it has waited, between `costPerTurn` and `costMax`.
+   * Settings for background work. The budget is then renewed by a timer, `pauseMs` after work had to wait, instead of
+   * at the end of the turn. Long turns delay that timer, so to keep up, the new budget is `costPerMs` times the actual
+   * wait, clamped between `costPerTurn` and `costMax`.
    */
   readonly background?: { readonly pauseMs: number; readonly costPerMs: number; readonly costMax: number };
 }
 
 const resolved = Promise.resolve();
 
-/** Spreads many short works that arrive together over several turns of the event loop, in their order. Its users limit what waits. */
+/**
+ * Spreads a burst of short tasks over several turns of the event loop, in order, by limiting their total cost per turn.
+ * The queue is unbounded, so its callers must limit it.
+ */
 export class TurnBudget {
   readonly #clock: Clock;
   readonly #costPerTurn: number;
@@ -40,7 +44,7 @@ export class TurnBudget {
     return this.#waitingCost;
   }
 
-  /** Negative if this turn is overdrawn. The next turn does not inherit that debt. */
+  /** The budget remaining in this turn. Negative if it is overdrawn, but the next turn does not inherit the debt. */
   get left(): number {
     return this.#left;
   }
@@ -52,15 +56,15 @@ export class TurnBudget {
     return true;
   }
 
-  /** Counts work that is done already, or cannot wait. A negative cost is a refund. */
+  /** Charges for work that is already done, or cannot wait. A negative cost is a refund. */
   spend(cost: number): void {
     this.#left -= cost;
     if (this.#options.background === undefined) this.#planRenewal();
   }
 
-  /** Runs work that `take` has refused, after all earlier work. Settles like it. */
+  /** Queues work that `take` has refused behind all earlier work, and returns a promise of its result. */
   runLater<Result>(cost: number, work: () => Result | Promise<Result>): Promise<Result> {
-    // An async function begins at once, and turns an error into a rejection.
+    // An async function starts synchronously, and turns a throw into a rejection.
     const run = async (): Promise<Result> => work();
     return new Promise((resolve) => this.#enqueue(cost, () => resolve(run())));
   }

@@ -3,18 +3,21 @@ import { nextTurn } from './waiting.js';
 import { after, type Clock } from '../clock.js';
 
 const turnMs = 0.5;
-/** Items between two looks at the clock. */
+/** Number of items between two reads of the clock. */
 const stepSize = 16;
 
 /** Calls `visit` for each item, over several turns of the event loop if that takes long. */
 export type VisitInTurns = <T>(items: Iterable<T>, visit: (item: T) => void) => Promise<void>;
 
-/** Visits many items, and lets the node do other work after each half millisecond. It begins in a turn of its own. */
+/** Visits many items, and yields to the event loop every half millisecond. It starts in a new turn. */
 export function visitInTurns<T>(clock: Clock, items: Iterable<T>, visit: (item: T) => void): Promise<void> {
   return shareTurns(clock)(items, visit);
 }
 
-/** The same for many short lists. They share their turns, because a busy node has few turns in a second. */
+/**
+ * Creates a `visitInTurns` for many short lists. The lists share their turns, because a busy node has few turns per
+ * second.
+ */
 export function shareTurns(clock: Clock): VisitInTurns {
   let pauseAt = clock.now();
   let count = 0;
@@ -30,7 +33,10 @@ export function shareTurns(clock: Clock): VisitInTurns {
   };
 }
 
-/** Lets a long loop pause every 10 ms, so that the node still answers probes and events. */
+/**
+ * Returns a function that a long loop awaits. It yields to the event loop every 10 ms, so that the node still handles
+ * probes and events.
+ */
 export function createYield(clock: Clock): () => Promise<void> {
   let since = clock.now();
   return async () => {
@@ -40,7 +46,10 @@ export function createYield(clock: Clock): () => Promise<void> {
   };
 }
 
-/** The same for loops that run side by side. They share the 10 ms, and go on one at a time, so that many hold the node no longer than one. */
+/**
+ * Like `createYield`, for concurrent loops. They share one time slice and resume one at a time, so that many loops
+ * block the event loop no longer than one.
+ */
 export function createSharedYield(clock: Clock, sliceMs = 10): () => Promise<void> {
   const queue = new SliceQueue(clock);
   let since = clock.now();

@@ -2,10 +2,9 @@ import { after, type Clock } from '../clock.js';
 import { ClusterError } from '../errors.js';
 import type { Unlisten } from '../listeners.js';
 
-/** Begins to listen. It may call the listener at once, and may return a function that ends the listening. */
+/** Subscribes to an event. It may call the listener synchronously, and may return a function that unsubscribes. */
 export type Listen = (listener: () => void) => Unlisten | void;
 
-/** Resolves after a time. */
 export function sleep(clock: Clock, durationMs: number): Promise<void> {
   return new Promise((resolve) => void clock.setTimer(after(clock.now(), durationMs), resolve));
 }
@@ -16,8 +15,8 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * Settles like the work, or rejects when the time is over; the work goes on then. If `late` is a text, it says what is missing, and the
- * error is `deadline-exceeded`.
+ * Settles like `work`, or rejects after the timeout, without cancelling the work. `late` is a function that creates the
+ * timeout error, or the start of the message of a `deadline-exceeded` error.
  */
 export function within<Value>(
   clock: Clock,
@@ -36,7 +35,10 @@ export function within<Value>(
   });
 }
 
-/** Resolves with false when the time is over before the work; the work goes on then. Rejects if the work fails in time. */
+/**
+ * Resolves with true if `work` succeeds in time, and with false after the timeout, without cancelling the work. Rejects
+ * if the work fails in time.
+ */
 export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => resolve(false));
@@ -45,7 +47,10 @@ export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknow
   });
 }
 
-/** Resolves with true at the first event of any source, or with false when the time is over. It leaves no timer and no listener. */
+/**
+ * Resolves with true at the first event of any source, or with false after the timeout. It then removes its timer and
+ * all its listeners.
+ */
 export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Listen[]): Promise<boolean> {
   return new Promise((resolve) => {
     const ends: Unlisten[] = [];
@@ -64,7 +69,10 @@ export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Li
   });
 }
 
-/** Tests a condition now and at each event of the sources. Resolves with true when it holds, or with false when the time is over. */
+/**
+ * Tests a condition now and at each event of the sources. Resolves with true when it holds, or with false after the
+ * timeout.
+ */
 export function waitUntil(
   clock: Clock,
   timeoutMs: number,

@@ -1,8 +1,9 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
 
 /**
- * Calls `judge` once when an answer of a peer is overdue at `at`, unless it was cancelled before. Bytes that have already arrived are read
- * first. If this process was blocked, the answers of all peers may still wait to be read, so the peer gets as much additional time.
+ * Calls `judge` once when the response of a peer is overdue at `at`, unless the timer is cancelled first. Bytes that
+ * have already arrived are read before that. If this process was blocked, responses may still be unread, so the peer
+ * gets as much extra time as the timer was late.
  */
 export function whenOverdue(clock: Clock, at: MonotonicMs, judge: () => void): CancelTimer {
   let isCancelled = false;

@@ -1,9 +1,9 @@
-/** How far the clocks of a zone are ahead of UTC at a time. */
+/** Returns how many milliseconds the local time of a zone is ahead of UTC at a given instant. */
 export type Offsets = (timeMs: number) => number;
 
 const dayMs = 86_400_000;
 
-/** A function that says by how many milliseconds the time in a zone is ahead of UTC. Throws `RangeError` for an unknown zone. */
+/** Creates the offset function of a time zone. Throws `RangeError` for an unknown zone. */
 export function zoneToOffsets(timeZone: string): Offsets {
   if (timeZone === 'UTC') return () => 0;
   const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
@@ -14,14 +14,19 @@ export function zoneToOffsets(timeZone: string): Offsets {
   };
 }
 
-/** The times at which the clocks of a zone show this, earliest first. When the clocks change there are two, or none. */
+/**
+ * Returns the instants at which the local time of a zone is `clockMs`, earliest first. Around a daylight saving change
+ * there may be two, or none.
+ */
 export function findTimesInZone(clockMs: number, offsetAt: Offsets): readonly number[] {
   const offsets = new Set([offsetAt(clockMs - dayMs), offsetAt(clockMs + dayMs)]);
   const timesMs = Array.from(offsets, (offsetMs) => clockMs - offsetMs);
   return offsets.size === 1 ? timesMs : timesMs.filter((timeMs) => timeMs + offsetAt(timeMs) === clockMs);
 }
 
-/** Like `findTimesInZone`, but always the first one. A time that the clocks skip counts by the offset before the change. */
+/**
+ * Returns the first result of `findTimesInZone`. A skipped local time is converted with the offset before the change.
+ */
 export function toTimeInZone(clockMs: number, offsetAt: Offsets): number {
   return findTimesInZone(clockMs, offsetAt)[0] ?? clockMs - offsetAt(clockMs - dayMs);
 }
