@@ -17,7 +17,7 @@ import type {
 import type { LateSecret } from './secret-text.js';
 import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.js';
 
-/** Refuses a misspelt trait, which a type parameter alone would let through. */
+/** Rejects a misspelt trait at compile time, which a type parameter alone would allow. */
 type Only<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
 
 interface Limited<In, Limit = number> extends Traits<In> {
@@ -30,25 +30,31 @@ interface TextTraits extends Limited<string> {
 }
 
 interface DurationTraits extends Limited<number | Duration, number | Duration> {
-  /** What a number without a unit means. @defaultValue milliseconds, but refused under the name without `Ms` */
+  /**
+   * The unit of a number that is given without one.
+   * @defaultValue milliseconds, but refused under the name without `Ms`
+   */
   readonly bare?: BareUnit;
-  /** Programs may give a part of a millisecond, as a computed time has. */
+  /** Programs may pass fractional milliseconds, as a computed duration often has. */
   readonly hasFractions?: boolean;
 }
 
 interface ListTraits<Item> extends Limited<readonly Item[]> {
-  /** One item counts as a list of one. With `commas`, a text is also divided at its commas. */
+  /** Accepts a single item as a list of one. With `commas`, a string is also split at its commas. */
   readonly single?: boolean | 'commas';
 }
 
 interface MapTraits<Item> extends Traits<Readonly<Record<string, Item>>> {
-  /** The largest number of names. */
+  /** Maximum number of entries. */
   readonly most?: number;
 }
 
 const noLimit = Number.MAX_SAFE_INTEGER;
 
-/** Named fields. They are read in camelCase and in snake_case. A group inside another gets its defaults only with `usual: {}`. */
+/**
+ * A group of named fields, which may be written in camelCase or snake_case. An omitted nested group gets its defaults
+ * only with `usual: {}`.
+ */
 export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = Traits<never>>(
   shape: S,
   traits?: Only<T, Traits>,
@@ -56,21 +62,24 @@ export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = 
   return { form: { kind: 'group', shape }, traits: traits ?? {}, shape };
 }
 
-/** A text, as it was typed: `0123` keeps its zero. `least` and `most` count characters. It may be empty only with `least: 0`. */
+/**
+ * A string, exactly as it was written: `0123` keeps its zero. `least` and `most` count characters. It may be empty only
+ * with `least: 0`.
+ */
 export function text<const T extends TextTraits = Traits<never>>(
   traits?: Only<T, TextTraits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'text', pattern: traits?.pattern, ...rangeOf(traits, 1) }, traits: traits ?? {} };
 }
 
-/** A text that names something, so that logs may show it. */
+/** A string that names something, and is therefore safe to log. */
 export function name<const T extends Traits<string> = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'name' }, traits: traits ?? {} };
 }
 
-/** An integer, from 1 unless `least` is given. */
+/** An integer. The minimum is 1 unless `least` is given. */
 export function count<const T extends Limited<number> = Traits<never>>(
   traits?: Only<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
@@ -100,7 +109,10 @@ export function choice<const Word extends string | number | boolean, const T ext
   return { form: { kind: 'choice', words }, traits: traits ?? {} };
 }
 
-/** A time, read as milliseconds, from 1 unless `least` is given. A field `drainMs` is also read as `drain: 5s`. */
+/**
+ * A duration, read as milliseconds. The minimum is 1 unless `least` is given. A field `drainMs` can also be written as
+ * `drain: 5s`.
+ */
 export function duration<const T extends DurationTraits = Traits<never>>(
   traits?: Only<T, DurationTraits>,
 ): Field<number | Duration, number, PresenceOf<T>> {
@@ -115,21 +127,24 @@ export function duration<const T extends DurationTraits = Traits<never>>(
   };
 }
 
-/** A size, read as bytes, from 1 unless `least` is given. A field `packetBytesMax` is also read as `packetMax: 1MiB`. */
+/**
+ * A size, read as bytes. The minimum is 1 unless `least` is given. A field `packetBytesMax` can also be written as
+ * `packetMax: 1MiB`.
+ */
 export function size<const T extends Limited<number | Size, number | Size> = Traits<never>>(
   traits?: Only<T, Limited<number>>,
 ): Field<number | Size, number, PresenceOf<T>> {
   return { form: { kind: 'size', ...rangeOf(traits, 1, findSizeBytes) }, traits: traits ?? {} };
 }
 
-/** The path of a file or folder. In a file, a relative path begins at the folder of that file. */
+/** The path of a file or directory. In a file, a relative path is resolved against the directory of that file. */
 export function path<const T extends Traits<string> = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
   return { form: { kind: 'path', takesPem: false, isSecret: false }, traits: traits ?? {} };
 }
 
-/** A certificate or key: a PEM text, or a path. With `secret`, files may also give it as they give a secret. */
+/** A certificate or key, as PEM text or a path. With `secret`, files may also use the syntax of a secret. */
 export function pem<const T extends Traits<string> & { readonly secret?: boolean } = Traits<never>>(
   traits?: Only<T, Traits & { readonly secret?: boolean }>,
 ): Field<string, string, PresenceOf<T>> {
@@ -143,7 +158,10 @@ export function address<const T extends Traits<string> = Traits<never>>(
   return { form: { kind: 'address' }, traits: traits ?? {} };
 }
 
-/** A string that no error shows. Files may give `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the field is read. */
+/**
+ * A string that errors never show. Files may use `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the
+ * field is read.
+ */
 export function secret<const T extends Omit<Limited<string>, 'most'> = Traits<never>>(
   traits?: Only<T, Omit<Limited<string>, 'most'>>,
 ): Field<string, string, PresenceOf<T>> {
@@ -157,29 +175,32 @@ export function lateSecret<const T extends Traits<string> = Traits<never>>(
   return { form: { kind: 'secret', least: 0, isLate: true }, traits: traits ?? {} };
 }
 
-/** Any data of the user. It is passed on as it is. */
+/** Arbitrary user data, which is passed on unchanged. */
 export function data<const T extends Traits = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<unknown, unknown, PresenceOf<T>> {
   return { form: { kind: 'data' }, traits: traits ?? {} };
 }
 
-/** A value that only a program can give, such as a function. Files refuse it, and schemas leave it out. `having` adds traits. */
+/**
+ * A value that can only be set in code, such as a function. Files reject it, and schemas omit it. Use `having` to add
+ * traits.
+ */
 export function code<Value>(expected: string, holds: (value: unknown) => boolean): Field<Value, Value, 'optional'> {
   return { form: { kind: 'code', holds }, traits: { expected } };
 }
 
-/** A function of the program. */
+/** A function, which can only be set in code. */
 export function callback<Value extends (...args: never[]) => unknown>(): Field<Value, Value, 'optional'> {
   return code('a function', (value) => typeof value === 'function');
 }
 
-/** An object of the program that has these methods. */
+/** An object with the given methods, which can only be set in code. */
 export function withMethods<Value>(expected: string, methods: readonly string[]): Field<Value, Value, 'optional'> {
   return code(expected, (value) => methods.every((method) => typeof readField(value, method) === 'function'));
 }
 
-/** Bytes of the program. */
+/** A `Uint8Array`, which can only be set in code. */
 export function bytes(): Field<Uint8Array, Uint8Array, 'optional'> {
   return code('a Uint8Array', (value) => value instanceof Uint8Array);
 }
@@ -196,7 +217,7 @@ export function list<Item extends Field, const T extends ListTraits<Given<Item>>
   return { form: { kind: 'list', item, single: traits?.single ?? false, ...rangeOf(traits, 0) }, traits: traits ?? {} };
 }
 
-/** Values under names that the user chooses, such as tags. The names stay as they were typed. */
+/** A map with keys that the user chooses, such as tags. The keys are not normalized. */
 export function map<Item extends Field, const T extends MapTraits<Given<Item>> = Traits<never>>(
   item: Item,
   traits?: Only<T, MapTraits<unknown>>,
@@ -205,7 +226,10 @@ export function map<Item extends Field, const T extends MapTraits<Given<Item>> =
   return { form: { kind: 'map', item, ...limit }, traits: traits ?? {} };
 }
 
-/** One of several groups. The field `tag` says which: `union('kind', { jwt: fields({…}), sql: fields({…}) })`. */
+/**
+ * A discriminated union of groups, selected by the field `tag`:
+ * `union('kind', { jwt: fields({…}), sql: fields({…}) })`.
+ */
 export function union<const Tag extends string, Groups extends Readonly<Record<string, Group>>>(
   tag: Tag,
   groups: Groups,
@@ -217,7 +241,7 @@ export function union<const Tag extends string, Groups extends Readonly<Record<s
   return { form: { kind: 'union', tag, groups }, traits: {} };
 }
 
-/** The first of several fields that takes the value, such as a short form and a long one. */
+/** The first of several fields that accepts the value, such as a short form and a long one. */
 export function either<const Choices extends readonly Field[], const T extends Traits = Traits<never>>(
   choices: Choices,
   traits?: Only<T, Traits>,
@@ -226,8 +250,9 @@ export function either<const Choices extends readonly Field[], const T extends T
 }
 
 /**
- * Checks or converts what a field has read. `convert` refuses a value by throwing an `Error` that says what to give; the reader adds the name and
- * the place. A `ClusterError` with another code than `invalid-options` is passed on as it is.
+ * Validates or converts the result of another field. `convert` rejects a value by throwing an `Error` that says what to
+ * give, and the reader adds the field's name and location. A `ClusterError` with a code other than `invalid-options` is
+ * rethrown unchanged.
  */
 export function converted<F extends Field, Out>(
   from: F,
@@ -236,12 +261,12 @@ export function converted<F extends Field, Out>(
   return { form: { kind: 'converted', from, convert }, traits: from.traits };
 }
 
-/** A field that contains itself. `get` returns the same field each time. */
+/** A recursive field. `get` must return the same field each time. */
 export function lazy<In, Out>(get: () => Field<In, Out>): Field<In, Out, 'optional'> {
   return { form: { kind: 'lazy', get }, traits: {} };
 }
 
-/** The same field with more traits, such as a default or a flag. */
+/** Returns a field with additional traits, such as a default or a flag. */
 export function having<F extends Field, const T extends Traits<Given<F>>>(
   field: F,
   traits: Only<T, Traits>,

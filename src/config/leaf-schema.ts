@@ -21,7 +21,9 @@ import type { LeafForm, Range } from './field.js';
 
 const schemas = new WeakMap<LeafForm, GenericSchema>();
 
-/** The check of a value after its text has been read. It is built at the first use. */
+/**
+ * Returns the schema that validates a leaf value after it was parsed from text. It is built on first use, and cached.
+ */
 export function schemaOf(form: LeafForm): GenericSchema {
   const schema = schemas.get(form) ?? createSchema(form);
   schemas.set(form, schema);

@@ -2,8 +2,9 @@ import { type Field, formOf, type Given, type PresenceIn } from './field.js';
 import { converted } from './kinds.js';
 
 /**
- * A limit that also takes 0 and -1 for "no limit", as other brokers do. They are read as `highest`, or as the most that the field takes, so that
- * the code needs no special case. The field MUST have `least: -1`. With `keepsZero`, 0 stays 0.
+ * A limit that also accepts 0 and -1 for "no limit", as other brokers do. They are read as `highest`, or else as the
+ * maximum of the field, so that the code needs no special case. The field MUST have `least: -1`. With `keepsZero`, 0
+ * stays 0.
  */
 export function orNoLimit<F extends Field>(
   field: F,

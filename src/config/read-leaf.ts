@@ -12,7 +12,7 @@ import {
 } from './secret-text.js';
 import { findDurationMs, findSizeBytes } from './units.js';
 
-/** Reads a value that has no parts. After a mistake it returns `undefined`. */
+/** Reads a value that has no nested fields. On an error, records it and returns `undefined`. */
 export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknown {
   const { options } = reading;
   if (isGrouped(form, reading)) {
@@ -34,6 +34,7 @@ export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknow
 
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
 
+/** Whether a number such as `20.000` must be rejected, because its dot may be a thousands separator. */
 function isGrouped({ kind }: LeafForm, reading: Reading): boolean {
   return (
     numberKinds.has(kind) &&
@@ -46,7 +47,10 @@ function completePath(given: string, { toPath }: ReadOptions): string {
   return toPath === undefined || given.includes('-----BEGIN') ? given : toPath(given);
 }
 
-/** Other fields keep their text. In a resource it is often a template, so only a config file warns. */
+/**
+ * Warns about a placeholder outside a secret, where it is not expanded. Only a config file gets the warning, because in
+ * a resource such a string is often a template.
+ */
 function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePrefix } }: Reading): void {
   if (warn === undefined || variablePrefix !== undefined || typeof value !== 'string') return;
   const [placeholder] = /\$\{[A-Z][A-Z\d_]*\}/.exec(value) ?? [];
@@ -55,14 +59,16 @@ function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePref
   }
 }
 
-/** A flag may have a number such as `0x10`. In a file, YAML reads it. */
+/**
+ * Parses a number with a radix prefix, such as `0x10`, in a flag or variable. In a file, YAML has already done that.
+ */
 function withoutRadix({ kind }: LeafForm, reading: Reading): Reading {
   const { value, options } = reading;
   if (options.from !== 'text' || typeof value !== 'string' || !numberKinds.has(kind)) return reading;
   return /^0(?:x[\da-f]+|o[0-7]+|b[01]+)$/i.test(value.trim()) ? { ...reading, value: Number(value) } : reading;
 }
 
-/** The value in the type of its field, if it is written in another one. */
+/** Converts a value to the type of its field, if it was written as another type. */
 function fromText(form: LeafForm, reading: Reading): unknown {
   const { value, options } = reading;
   const isCode = (options.from ?? 'code') === 'code';
@@ -85,7 +91,7 @@ const switches: ReadonlyMap<string, boolean> = new Map([
   ['0', false],
 ]);
 
-/** A number of bytes may have an exponent, such as `1e9`. */
+/** Parses a size. A plain number of bytes may have an exponent, such as `1e9`. */
 function toBytes(text: string): number | undefined {
   return /\de/i.test(text) ? findNumber(text) : findSizeBytes(text);
 }
@@ -98,25 +104,28 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Readi
   return bare === 's' ? Math.round(amount * 1000) : undefined;
 }
 
-/** The content of a file is no path, and an error that quotes it as one could show passwords. */
+/**
+ * Returns the source text of a value. For a path given as `!file`, that is the file name: the content is not a path,
+ * and an error that quoted it as one could reveal passwords.
+ */
 function findText(form: LeafForm, reading: Reading): string | undefined {
   return (form.kind === 'path' && !form.takesPem ? findFileName(reading) : undefined) ?? findTyped(reading);
 }
 
-/** The name of the file, if the value came by `!file`. */
+/** Returns the file name, if the value was loaded with `!file`. */
 export function findFileName({ value, typed }: Reading): string | undefined {
   const isContent = typeof value === 'string' || ArrayBuffer.isView(value);
   return isContent && typeof typed === 'string' && typed !== value ? typed : undefined;
 }
 
-/** A scalar as it was typed. */
+/** Returns a scalar as the user wrote it. */
 function findTyped({ value, typed }: Reading): string | undefined {
   if (typeof value === 'string') return value;
   if (typeof value !== 'number' && typeof value !== 'boolean') return undefined;
   return typeof typed === 'string' ? typed : String(value);
 }
 
-/** A finite number, also from decimal text, as some programs write every number. */
+/** Returns a finite number. It also parses a decimal string, because some programs write every number that way. */
 export function findNumber(value: unknown): number | undefined {
   const isDecimal = typeof value === 'string' && /^\s*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?\s*$/i.test(value);
   const number = isDecimal ? Number(value) : value;
@@ -156,7 +165,10 @@ function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
   return [text];
 }
 
-/** After a mistake inside the braces it returns no parts. */
+/**
+ * Reads `{ env: NAME }` or `{ file: PATH }`. Returns `undefined` if neither key is present, and no parts after it has
+ * recorded an error.
+ */
 function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): LateSecret | undefined {
   const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
   if (key === undefined) return undefined;
@@ -194,7 +206,7 @@ function resolvePart(part: SecretPart, { variables, readFile }: ReadOptions): st
   return value;
 }
 
-/** The value of every variable when a file is only checked. It is long enough for every key. */
+/** The dummy value of every variable when a file is only validated. It is long enough for every key. */
 export const standIn = 'stand-in-for-the-value-of-a-variable';
 
 function withoutLineEnd(text: string): string {

@@ -16,8 +16,8 @@ import { expectedOf, isRecord, pathToText, report, reportExpected } from './faul
 import { findMeant, findSpelling, simplify, toCamelCase } from './similar-names.js';
 
 /**
- * Checks a value, converts it and fills in the defaults. Throws `invalid-options` with a line for each mistake. The `details` of the error are
- * the mistakes with their paths, from which the reader of a file finds the lines.
+ * Validates a value, converts it and fills in the defaults. Throws `invalid-options` with one line per error. Its
+ * `details` list the errors with their paths, which the reader of a file maps to line numbers.
  */
 export function read<F extends Field>(field: F, value: unknown, options?: ReadOptions): Resolved<F>;
 export function read(field: Field, value: unknown, options: ReadOptions = {}): unknown {
@@ -28,15 +28,16 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
   const about = faults.length > faultsMax ? 'at least ' : '';
   if (faults.length > linesMax) lines.push(`and ${about}${faults.length - linesMax} more mistakes`);
   const details = faults.slice(0, faultsMax);
-  // Node prints `details` with an error, and a program has no lines to find.
+  // Omit `details` for the options of a program: Node would print them with the error, and there are no line numbers to
+  // find.
   throw new ClusterError('invalid-options', lines.join('\n'), options.of === undefined ? { details } : {});
 }
 
 const linesMax = 10;
-/** A group, list or map with more mistakes is not read further, because a mistake costs far more than a right value. */
+/** Reading of a group, list or map stops after this many errors, because an error costs far more than a valid value. */
 const faultsMax = 100;
 
-/** The parts of a resource that are read. */
+/** The parts of a resource that `readDocument` needs. `texts` has the source text of each scalar in `fields`. */
 interface Document {
   readonly fields: unknown;
   readonly texts: unknown;
@@ -60,7 +61,10 @@ export function readDocument<F extends Field>(
   });
 }
 
-/** Reads a part of a value, for a conversion that reads its own parts. Mistakes go to `reading.faults`. */
+/**
+ * Reads a nested value, and records its errors in the context instead of throwing. It is exported for conversions that
+ * read their own parts.
+ */
 export function readValue(field: Field, reading: Reading): unknown {
   const { prepare } = field.traits;
   if (prepare === undefined || field.form.kind === 'converted') return readForm(field, reading);
@@ -109,7 +113,7 @@ function readEach<Part, Result>(
   return results;
 }
 
-/** The reading of a field or an item of a value. */
+/** Returns the context for one field or item of the current value. */
 function stepInto({ value, typed, path, options, faults }: Reading, step: string | number): Reading {
   return { value: partOf(value, step), typed: partOf(typed, step), path: [...path, step], options, faults };
 }
@@ -152,7 +156,10 @@ function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): bo
   return traits.takesNull === true || (allowsEmpty === 'except-data' ? form.kind !== 'data' : allowsEmpty === true);
 }
 
-/** A program may give an instance of a class. Its getters and methods count, or a hook that forbids something would be lost without a word. */
+/**
+ * Adds the inherited getters and methods of a class instance to its own fields. Otherwise a hook that forbids something
+ * would be silently ignored.
+ */
 function withInherited(given: object, shape: Shape): object {
   const inherited: Record<string, unknown> = {};
   let holder = Reflect.getPrototypeOf(given);
@@ -166,7 +173,10 @@ function withInherited(given: object, shape: Shape): object {
   return Object.keys(inherited).length === 0 ? given : { ...inherited, ...given };
 }
 
-/** The order of the result is that of the declaration, so equal definitions give equal texts. */
+/**
+ * Fills in the defaults and reports missing required fields. The result is in declaration order, so equal definitions
+ * serialize identically.
+ */
 function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, group: Reading): unknown {
   const entries = Object.entries(shape).map(([name, part]): [string, unknown] => [
     name,
@@ -191,7 +201,7 @@ export interface Spelling {
 
 const spellingTables = new WeakMap<Shape, ReadonlyMap<string, Spelling>>();
 
-/** The field that a name means. */
+/** Returns the field that `key` refers to, in any accepted spelling. */
 export function findField(shape: Shape, key: string, { from = 'code' }: ReadOptions): Spelling | undefined {
   const field = Object.hasOwn(shape, key) ? shape[key] : undefined;
   if (field !== undefined) return { name: key, field, needsUnit: false };
@@ -201,7 +211,10 @@ export function findField(shape: Shape, key: string, { from = 'code' }: ReadOpti
   return from === 'code' ? (spellings.get(key) ?? spellings.get(toCamelCase(key))) : spellings.get(` ${simplify(key)}`);
 }
 
-/** Has each spelling as it is, and simplified behind a space. */
+/**
+ * Builds the lookup table of a shape. It has each name twice: exactly, and simplified with a leading space for the
+ * lookup that ignores case.
+ */
 function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   const spellings = new Map<string, Spelling>();
   for (const [name, field] of Object.entries(shape)) {
@@ -225,7 +238,7 @@ function unknownFault(shape: Shape, key: string, { value, path, options }: Readi
   const owner = pathToText([...(options.path ?? []), ...path]);
   const fault = (message: string): FieldFault => ({ path: [...path, key], about: 'name', message });
   const within = owner === '' ? '' : `${owner}: `;
-  // In both cases YAML has made a name of a value, which may be a secret.
+  // In both cases YAML has parsed a value as a key. It may be a secret, so the error does not show it.
   if (key.includes(':')) return fault(`${within}a colon needs a space after it`);
   if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
     return fault(`${within}a field has an unknown name and no value; put a string with a comma in quotes, or ${todo}`);
@@ -247,7 +260,7 @@ function readList(field: Field, { item, single, least, most }: Form & { kind: 'l
   return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
 }
 
-/** The items of a text with commas between them. */
+/** Splits a comma-separated string into its trimmed, non-empty items. */
 export function splitList(text: string): readonly string[] {
   return text
     .split(',')
@@ -265,7 +278,10 @@ function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, read
   return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, reading, key));
 }
 
-/** If no choice takes the value, the mistakes are those of the first one that is of the right kind. */
+/**
+ * Returns the result of the first choice that accepts the value. If none does, reports the errors of the first choice
+ * of the right type.
+ */
 function readEither(field: Field, choices: readonly Field[], reading: Reading): unknown {
   let closest: readonly FieldFault[] | undefined;
   for (const choice of choices) {

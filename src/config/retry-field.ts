@@ -2,18 +2,21 @@ import type { Field, Group } from './field.js';
 import { count, duration, fields } from './kinds.js';
 import type { Duration } from './units.js';
 
-/** The defaults of one user of `retry`. */
+/** The defaults of a `retry` field. */
 export interface RetryDefaults {
   readonly attempts: number;
   readonly backoff: Duration;
   readonly backoffMax: Duration;
-  /** @defaultValue 1000000 */
+  /**
+   * Upper limit of `attempts`.
+   * @defaultValue 1000000
+   */
   readonly attemptsMax?: number;
 }
 
 type Pause = Field<number | Duration, number, 'usual'>;
 
-/** The one shape in which work is retried: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
+/** The standard field for a retry policy: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
 export function retry({
   attempts,
   backoff,

@@ -2,10 +2,15 @@ import { type Field, type FieldPath, formOf } from './field.js';
 import { findField } from './read.js';
 import { simplify } from './similar-names.js';
 
-/** What a declaration says about a value: it is a secret, it is none, or nothing, because its content is free or its name is unknown. */
+/**
+ * Whether a declaration marks a value as `secret` or as not secret (`open`). `undeclared` is for free-form content and
+ * unknown names.
+ */
 export type Secrecy = 'secret' | 'open' | 'undeclared';
 
-/** Looks up the value at a path in a declaration. Where the value has several forms, one that is a secret decides. */
+/**
+ * Returns the secrecy of the value at a path. If the value has several possible forms, it is secret if any of them is.
+ */
 export function secrecyAt(field: Field, path: FieldPath): Secrecy {
   const form = formOf(field);
   const [step, ...rest] = path;

@@ -1,21 +1,23 @@
 /** Reads a variable or a file of the process that uses a secret. */
 export type ReadSecret = (source: 'env' | 'file', name: string) => Promise<string>;
 
-/** A piece of a secret: its own text, or the name of a variable or a file. */
+/** One part of a secret: a literal string, or the name of a variable or a file. */
 export type SecretPart = string | { readonly source: 'env' | 'file'; readonly name: string };
 
 /** A secret that is resolved at each use, by `resolveSecret`. */
 export type LateSecret = readonly SecretPart[];
 
 /**
- * Divides the text of a secret in a file at its placeholders: `postgres://app:${PASSWORD}@db/shop`. `$${` stands for `${`. It throws for
- * `${…}` with anything but a name in it, so that no form of another tool becomes the secret, and for `${NAME` at the end.
+ * Splits a secret from a file at its placeholders, as in `postgres://app:${PASSWORD}@db/shop`. `$${` is the escape for
+ * `${`. Throws if `${…}` contains anything but a name, so that the syntax of another tool does not silently become the
+ * secret, and for an unclosed `${NAME` at the end.
  */
 export function splitSecret(text: string): LateSecret {
   return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((piece, index): SecretPart[] => {
     if (index % 2 === 0) return piece === '' ? [] : [piece];
     if (piece === '$${') return ['${'];
-    // Without a closing brace it is the rest of the text. A search for one from each `${` would take quadratic time.
+    // Without a closing brace, the match is the rest of the string. Requiring the brace would search from each `${`,
+    // which takes quadratic time.
     if (!piece.endsWith('}')) {
       if (!unclosed.test(piece)) return [piece.replaceAll('$${', '${')];
       // The name may be the end of a password, so the error does not show it.
@@ -32,26 +34,32 @@ export function splitSecret(text: string): LateSecret {
 const variableName = /^[A-Za-z_]\w*$/;
 const unclosed = /(?<!\$)\$\{[A-Za-z_]\w*$/;
 
-/** Whether `splitSecret` takes a text as it is written. */
+/** Whether `splitSecret` treats a string as a literal, without placeholders or escapes. */
 export function isPlainSecret(text: string): boolean {
   const start = text.indexOf('${');
   return start < 0 || !(text.includes('}', start) || text.includes('$${') || unclosed.test(text));
 }
 
-/** The warning for a secret that was stored with a placeholder in it, before placeholders were resolved; else `undefined`. */
+/**
+ * Returns a warning if a secret contains a placeholder, for secrets that were stored before placeholders were
+ * supported.
+ */
 export function findPlaceholderWarning(text: string): string | undefined {
   const [placeholder] = /\$\{[A-Za-z_]\w*\}/.exec(text) ?? [];
   if (placeholder === undefined) return undefined;
   return `the stored text ${placeholder} is used as it is, not as a variable; apply the document again`;
 }
 
-/** A document chooses its servers. Without the prefix, its author could send any secret of a node there. */
+/**
+ * Throws unless a variable has the required prefix. A resource chooses the servers it connects to, so without the
+ * prefix its author could send any secret of a node there.
+ */
 export function checkVariablePrefix(name: string, prefix: string): void {
   if (name.startsWith(prefix)) return;
   throw new Error(`a resource reads only variables that begin with ${prefix}, not ${name}; rename it, or use !file`);
 }
 
-/** The text of a secret at this moment. */
+/** Returns the current value of a secret. */
 export async function resolveSecret(secret: LateSecret, read: ReadSecret): Promise<string> {
   const pieces = secret.map(async (part) => (typeof part === 'string' ? part : read(part.source, part.name)));
   return (await Promise.all(pieces)).join('');

@@ -5,9 +5,9 @@ import { converted } from './kinds.js';
 import { read, splitList } from './read.js';
 import { toCamelCase } from './similar-names.js';
 
-/** One such field. */
+/** A field that has a flag, a variable or a short key. */
 export interface Setting {
-  /** The groups around the field, then its own name. */
+  /** The names of the enclosing groups, followed by the name of the field. */
   readonly path: readonly string[];
   readonly field: Field;
 }
@@ -15,11 +15,14 @@ export interface Setting {
 /** Flags as the argument parser gives them: `--tls-cert` is `tlsCert`, and a repeated flag is a list. */
 export type Flags = Readonly<Record<string, string | boolean | readonly string[] | undefined>>;
 
-/** What a process was started with. */
+/** The flags and environment that a process was started with. */
 export interface SettingSources {
   readonly flags: Flags;
   readonly env: Variables;
-  /** Completes the path of a certificate. Without a folder in front, it could be a key that lacks its first line. */
+  /**
+   * Makes the path of a certificate or key absolute. A bare file name could be mistaken for a key whose first line is
+   * missing.
+   */
   readonly toPemPath: (path: string) => string;
 }
 
@@ -38,7 +41,10 @@ export function isRepeated(field: Field): boolean {
   return ['list', 'map'].includes(formOf(field).kind);
 }
 
-/** The value of a setting and the name of its flag or variable, if one is given. A flag wins. Throws `invalid-options`. */
+/**
+ * Returns the value of a setting, and the flag or variable that it came from. A flag overrides a variable. Throws
+ * `invalid-options`.
+ */
 export function readSetting(
   { field }: Setting,
   { flags, env, toPemPath }: SettingSources,
@@ -55,7 +61,10 @@ export function readSetting(
   return { from, value: read(field, value, { from: 'text', path: [from], withoutDefaults: true, ...paths }) };
 }
 
-/** A variable has commas between its items. A flag may have them too, unless a comma can be part of an item. */
+/**
+ * Splits the values of a flag or variable into list items or map entries. A variable is always split at commas, and a
+ * flag only if a comma cannot be part of an item.
+ */
 function toItems(form: Form, texts: readonly string[], isVariable: boolean, from: string): unknown {
   const hasCommas = isVariable || (form.kind === 'list' && formOf(form.item).kind !== 'path');
   const items = hasCommas ? texts.flatMap(splitList) : texts;
@@ -78,7 +87,10 @@ export function readVariable(env: Variables, variable: string): string | undefin
   return value === '' ? undefined : value;
 }
 
-/** The fields as a config file has them: with the short keys, and without the need for what a flag or a variable can give. */
+/**
+ * Returns the shape of the config file. It adds the short keys, and makes each field optional that a flag or a variable
+ * can set.
+ */
 export function toFileShape(shape: Shape): Shape {
   const long = loosen(shape);
   const short = findSettings(shape).flatMap((setting): [string, Field][] => {
@@ -94,7 +106,10 @@ export function toFileShape(shape: Shape): Shape {
   return { ...long, ...Object.fromEntries(short) };
 }
 
-/** The key that a setting has to itself at the top of a config file. A key with the name of its group takes the value or the whole group. */
+/**
+ * Returns the top-level key of a setting in a config file. A key that equals the name of its group is not returned,
+ * because it accepts either the value or the whole group.
+ */
 export function findShortKey({ path, field }: Setting): string | undefined {
   const { key } = field.traits;
   return key === path[0] ? undefined : key;

@@ -7,12 +7,12 @@ export function findSpelling(given: string, known: readonly string[]): string | 
   return known.find((name) => simplify(name) === simple);
 }
 
-/** A field of an object, in any spelling of its name. */
+/** Reads a field of an object, in any spelling of its name. */
 export function readSpelt(fields: unknown, name: string): unknown {
   return readField(fields, findSpelling(name, Object.keys(fields ?? {})) ?? name);
 }
 
-/** The given name in quotes, with the known name that a person probably meant. */
+/** Quotes an unknown name for an error message, and adds "did you mean …?" if a known name is similar. */
 export function suggestName(given: string, known: readonly string[]): string {
   const shown = given.slice(0, 80);
   const meant = findMeant(shown, known);
@@ -25,12 +25,12 @@ export function findMeant(given: string, known: readonly string[]): string | und
   return findSpelling(given, known) ?? known.find((name) => isTypo(simple, simplify(name)));
 }
 
-/** A name without letter case, `_` and `-`. */
+/** Normalizes a name to lower case without `_` and `-`. */
 export function simplify(name: string): string {
   return name.normalize().toLowerCase().replaceAll(/[_-]/g, '');
 }
 
-/** One letter is wrong, missing or too many, or two neighbours are swapped. */
+/** Whether two names differ by one wrong, missing or extra letter, or by two swapped neighbours. */
 function isTypo(given: string, name: string): boolean {
   if (given.length < 3) return false;
   let same = 0;
@@ -45,7 +45,7 @@ export function bothCases(name: string): readonly string[] {
   return [toCamelCase(name), name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)];
 }
 
-/** `ackTimeout` for `ack_timeout` and `ack-timeout`. */
+/** Converts `ack_timeout` or `ack-timeout` to `ackTimeout`. */
 export function toCamelCase(name: string): string {
   return name.replaceAll(/[_-]([a-z\d])/g, (_, next: string) => next.toUpperCase());
 }

@@ -1,6 +1,6 @@
-/** Beyond this many, the values are mostly unique, and new ones are not compared. */
+/** Maximum number of tracked names. With more, the values are mostly unique, so new ones are not compared. */
 const wordsMax = 100_000;
-/** A longer string is no name or keyword. */
+/** Length limit of a tracked name. A longer string is unlikely to be a name or keyword. */
 const wordLengthMax = 256;
 
 /** Finds the names in a file that differ only in their spelling, because people expect `BOILER` to mean `boiler`. */
@@ -9,7 +9,10 @@ export class Spellings {
   readonly #first = new Map<string, string>();
   readonly #seen = new Set<string>();
 
-  /** Returns a warning, once for each further spelling. `what` is the kind of the name, such as `product`. */
+  /**
+   * Records a name, and returns a warning the first time that it appears in each different spelling. `what` is the kind
+   * of name, such as `product`.
+   */
   add(what: string, text: string): string | undefined {
     if (text.length > wordLengthMax || this.#seen.has(`${what} ${text}`)) return undefined;
     const word = `${what} ${text.normalize('NFKC').toLowerCase()}`.replace(/[.,;]$/, '');

@@ -3,13 +3,13 @@ import { ClusterError } from '../base/errors.js';
 /** The order of day, month and year. */
 export type DateOrder = 'dmy' | 'mdy' | 'ymd';
 
-/** What a cell can mean, in ISO 8601. A date that needs no order has only `fixed`. */
+/** The ISO 8601 date that a cell means under each order. A date that is independent of the order has only `fixed`. */
 type Meanings = Partial<Record<DateOrder | 'fixed', string | undefined>>;
 
 const orders: readonly DateOrder[] = ['dmy', 'mdy', 'ymd'];
 const months = 'january february march april may june july august september october november december'.split(' ');
 const weekday = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? /i;
-/** An interval such as `2026-01-31 08:00 to 2026-01-31 09:00` counts at its start. */
+/** Matches the end of an interval such as `2026-01-31 08:00 to 2026-01-31 09:00`, of which only the start is used. */
 const intervalEnd = / (?:to|-) \d+[-/.]\d+[-/.]\d.*$/;
 const dateForms = [
   /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/,
@@ -17,20 +17,26 @@ const dateForms = [
   /^(?<month>[a-z]{3,9})\.? (?<day>\d\d?),? (?<year>\d{4})/i,
 ];
 const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
-/** `YYYY-MM-DD` above dates such as `10/12/26` shows only that a spreadsheet has rewritten them. */
+/**
+ * Date formats that a column title can name. `YYYY-MM-DD` is not among them: above dates such as `10/12/26`, it only
+ * shows that a spreadsheet has rewritten them.
+ */
 const titleForms: Partial<Record<DateOrder, RegExp>> = { dmy: /\bdd?[-/.]mm?[-/.]yy/i, mdy: /\bmm?[-/.]dd?[-/.]yy/i };
 const clockForm =
   /^(\d\d?)(:\d\d(?::\d\d(?:[.,]\d{1,9})?)?)\s?(?:([ap])\.?m\.?)?\s?((?:[a-z]{1,4})?(?:[+-][\d:]{1,5})?)$/i;
-/** With two digits for the year, `ymd` takes the days of `dmy` for years, and so spreads the dates at least this far. */
+/**
+ * A span of years that suggests the wrong order. Reading `dmy` dates with two-digit years as `ymd` takes the days for
+ * years, which spreads the dates at least this far.
+ */
 const wrongSpanYears = 10;
 const dateLengthMax = 64;
 
-/** Says whether a cell is a date in any order, with or without a time of day. */
+/** Whether a cell is a date in any order, with or without a time of day. */
 export function isDateCell(text: string): boolean {
   return Object.values(toMeanings(text)).some((iso) => iso !== undefined);
 }
 
-/** A time of day such as `1:05 PM` as `13:05`, followed by its offset if it has one. */
+/** Converts a time of day such as `1:05 PM` to `13:05`, followed by its UTC offset if it has one. */
 export function findClock(text: string): string | undefined {
   const [, hour, rest = '', half, zone = ''] = clockForm.exec(text) ?? [];
   if (hour === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
@@ -39,15 +45,21 @@ export function findClock(text: string): string | undefined {
   return hours.padStart(2, '0') + rest + offset.replace(/^([+-])(\d(?::\d\d)?)$/, '$10$2');
 }
 
-/** Finds the order of day and month from all dates of a column. Give it each one with `learn` before the first `findIso`. */
+/**
+ * Infers the order of day, month and year from all dates of a column. Pass every cell to `learn` before the first
+ * `findIso`.
+ */
 export class DateColumn {
-  /** The orders that fit all dates so far, with their first and last year. */
+  /** The orders that fit all dates so far, each with the earliest and latest year that it gives. */
   readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
   readonly #given: DateOrder | undefined;
-  /** The order that the title names, until a date contradicts it. */
+  /** The order that the column title names, until a date contradicts it. */
   #titled: DateOrder | undefined;
   #example: string | undefined;
-  /** As `ymd`, all dates begin or end a month. Such readings do span many years. */
+  /**
+   * True while every date, read as `ymd`, is the first or last day of a month. Monthly data can legitimately span many
+   * years.
+   */
   #isMonthly = true;
 
   constructor(given?: DateOrder, title = '') {
@@ -55,13 +67,13 @@ export class DateColumn {
     this.#given = given;
   }
 
-  /** The orders that the column can have. None if its dates contradict each other. */
+  /** The orders that are still possible. Empty if the dates contradict each other. */
   get orders(): readonly DateOrder[] {
     if (this.#given !== undefined) return [this.#given];
     if (this.#titled !== undefined && this.#example !== undefined) return [this.#titled];
     const fitting = [...this.#fitting.keys()];
     const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
-    // A long span rules out only the rare order: 31/12/14 to 31/12/25 are hardly twelve days of 2031.
+    // A long span rules out only the rare order, `ymd`: 31/12/14 to 31/12/25 are unlikely to be twelve days of 2031.
     const isYearLast = !this.#isMonthly && near.length > 0 && near.every(([order]) => order !== 'ymd');
     return isYearLast ? fitting.filter((order) => order !== 'ymd') : fitting;
   }
@@ -86,7 +98,10 @@ export class DateColumn {
     }
   }
 
-  /** A date in ISO 8601. Throws `invalid-value` with `remedy` if it can mean several dates. */
+  /**
+   * Converts a cell to ISO 8601, or returns `undefined` if it is not a date. Throws `invalid-value`, with the advice
+   * `remedy`, if it is ambiguous.
+   */
   findIso(text: string, remedy: string): string | undefined {
     const meanings = toMeanings(text);
     if (meanings.fixed !== undefined) return meanings.fixed;

@@ -1,16 +1,19 @@
 /** The decimal separator. */
 export type DecimalSign = '.' | ',';
 
-/** What is known about the numbers of a table before it is read. */
+/** Prior knowledge about the numbers of a table. `given` is the decimal separator that the caller has specified. */
 export interface NumberHints {
   readonly given?: DecimalSign | undefined;
-  /** That of a CSV file. */
+  /** The cell delimiter of a CSV file. */
   readonly delimiter?: string | undefined;
-  /** The numeric cells of a workbook. They have a point, and say nothing about the numbers in its text cells. */
+  /**
+   * The values of a workbook's numeric cells. They always use a decimal point, so they are no evidence for the numbers
+   * in its text cells.
+   */
   readonly exact?: ReadonlySet<string> | undefined;
 }
 
-/** How many cells there are for each sign. */
+/** Number of cells for each separator. */
 type Tally = Map<DecimalSign, number>;
 
 const signs: readonly DecimalSign[] = ['.', ','];
@@ -18,16 +21,24 @@ const forms = {
   '.': /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([,'’\s])\d{3}(?:\1\d{3})*(?:\.\d+)?)$/i,
   ',': /^[+-]?(?:(?:\d+(?:,\d*)?|,\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([.'’\s])\d{3}(?:\1\d{3})*(?:,\d+)?)$/i,
 };
-/** Spreadsheets separate cells with semicolons where the comma is the decimal separator. */
+/**
+ * The default decimal separator for each CSV delimiter. Spreadsheets separate cells with semicolons where the comma is
+ * the decimal separator.
+ */
 const usualSigns: Readonly<Record<string, DecimalSign>> = { ',': '.', ';': ',' };
 const numberLengthMax = 400;
-/** Further columns go by the whole table. */
+/** Maximum number of columns with their own tally. Further columns use the tally of the whole table. */
 const columnsMax = 100_000;
 
-/** Finds the decimal separator of each column from all its numbers. Give it each one with `learn` before the first `read`. */
+/**
+ * Infers the decimal separator of each column from all its numbers. Pass every cell to `learn` before the first `read`.
+ */
 export class TableNumbers {
   readonly #hints: NumberHints;
-  /** `shown`: the cells that can have only this decimal separator. `open`: those such as `1.250`, by the sign in them. */
+  /**
+   * Evidence per column. `shown` counts the cells that allow only one decimal separator. `open` counts ambiguous cells
+   * such as `1.250`, by the separator in them.
+   */
   readonly #ofColumn = new Map<string, { readonly shown: Tally; readonly open: Tally }>();
   readonly #ofTable: Tally = new Map();
 
@@ -35,12 +46,12 @@ export class TableNumbers {
     this.#hints = hints;
   }
 
-  /** True if a number has shown a decimal comma. */
+  /** True if any number unambiguously has a decimal comma. */
   get hasComma(): boolean {
     return this.#ofTable.has(',');
   }
 
-  /** Returns whether the cell is a number. */
+  /** Adds a cell to the evidence, and returns whether it is a number. */
   learn(column: string, cell: string): boolean {
     if (this.#isPlain(cell)) return true;
     const text = normalize(cell);
@@ -58,7 +69,10 @@ export class TableNumbers {
     return true;
   }
 
-  /** The numbers that a cell can mean, written as `-1234.5`. Of two, the first takes the point for the decimal separator. */
+  /**
+   * Returns the numbers that a cell can mean, formatted like `-1234.5`. If there are two, the first treats the point as
+   * the decimal separator.
+   */
   read(column: string, cell: string): readonly string[] {
     if (this.#isPlain(cell)) return [cell];
     const text = normalize(cell);
@@ -86,13 +100,14 @@ export class TableNumbers {
     if (sign === undefined) return [usual ?? '.'].find((one) => text.includes(one));
     if (other !== undefined) return undefined;
     if (text.includes(sign)) return sign;
-    // Another column may hold versions such as 1.2, so it does not make a number a thousand times larger against the delimiter.
+    // Another column may hold versions such as 1.2. So if the delimiter disagrees, evidence from other columns must not
+    // make a number a thousand times larger.
     if (shown === this.#ofTable && usual === toOther(sign)) return undefined;
     return isStray(sign, shown, own?.open) ? undefined : sign;
   }
 }
 
-/** A few cells such as `1,5` among many such as `1.250` may be typing errors. */
+/** Whether the evidence for `sign` is too weak: a few cells such as `1,5` among many such as `1.250` may be typos. */
 function isStray(sign: DecimalSign, shown: Tally, open: Tally | undefined): boolean {
   return 2 * (shown.get(sign) ?? 0) <= (open?.get(toOther(sign)) ?? 0);
 }
@@ -105,7 +120,7 @@ function toOther(sign: DecimalSign): DecimalSign {
   return sign === '.' ? ',' : '.';
 }
 
-/** Full-width digits, the typographic minus, and `(3)` or `3-` for -3. */
+/** Converts full-width digits and the typographic minus to ASCII, and `(3)` or `3-` to `-3`. */
 function normalize(cell: string): string {
   if (cell.length > numberLengthMax) return '';
   if (/^-?[\d.,]*$/.test(cell)) return cell;

@@ -3,11 +3,17 @@ import { findEncoding } from './text-file.js';
 
 type Decoder = InstanceType<typeof TextDecoder>;
 
-/** Begins a cell that has no value in its workbook; the reason follows. No export begins a cell with a control character. */
+/**
+ * Prefix of a workbook cell that has no usable value. The reason follows it. No exported file begins a cell with a
+ * control character.
+ */
 export const badCellMark = '\x15';
 
 const characterBytesMax = 4;
-/** What another script or a part in UTF-8 looks like in Windows-1252. Western words have at most two such letters in a row. */
+/**
+ * Matches the result of decoding another script, or UTF-8, as Windows-1252. Western words have at most two non-ASCII
+ * letters in a row.
+ */
 const foreign = /[^\0-\x7f]{3}|[ÂÃ][^\0-\x7f]/;
 
 /** Throws `invalid-value` for the first cell of a row that has `badCellMark`. */
@@ -17,13 +23,13 @@ export function checkCells(cells: readonly string[]): void {
 }
 
 /**
- * Decodes the pieces of one CSV file. It is in Windows-1252, as Excel's plain CSV, if its first character beyond ASCII is not UTF-8.
- * The function throws `invalid-value`.
+ * Creates a streaming decoder for one CSV file. If the first non-ASCII character is not valid UTF-8, the file is read
+ * as Windows-1252, like Excel's plain CSV. The returned function throws `invalid-value`.
  */
 export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => string {
   let decoder: Decoder | undefined;
   let [lines, isFirst, tail] = [1, true, ''];
-  /** The first bytes beyond ASCII wait until they can be a whole character. */
+  /** Buffers the first non-ASCII bytes until there are enough for a whole character. */
   let held: Uint8Array = new Uint8Array();
   const refuse = (before: string): never => {
     const line = lines + before.split('\n').length - 1;
@@ -37,7 +43,8 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
       // Without `stream`, some versions of Node.js take Windows-1252 for Latin-1.
       text = used.decode(bytes, { stream: true }) + (isLast ? used.decode() : '');
     } catch {
-      // The error of the decoder does not say where it is. A piece may begin within a character.
+      // The decoder's error has no position, so decode again leniently to find it. A chunk may begin inside a
+      // character.
       return refuse(
         new TextDecoder()
           .decode(bytes)
@@ -62,7 +69,7 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
   };
 }
 
-/** `undefined` unless the first bytes show the encoding. */
+/** Returns a decoder if the first bytes of the file identify the encoding. Throws for unsupported formats. */
 function readStart(start: Uint8Array): Decoder | undefined {
   if (start[0] === 0xd0 && start[1] === 0xcf) throw invalid('this is an old workbook: save it as .xlsx or as CSV');
   const encoding = findEncoding(start);
@@ -70,7 +77,7 @@ function readStart(start: Uint8Array): Decoder | undefined {
   return encoding === 'utf-8' && start[0] !== 0xef ? undefined : new TextDecoder(encoding, { fatal: true });
 }
 
-/** `undefined` for ASCII. */
+/** Chooses UTF-8 or Windows-1252 by the first non-ASCII character. Returns `undefined` if all bytes are ASCII. */
 function findDecoder(bytes: Uint8Array): Decoder | undefined {
   const at = bytes.findIndex((byte) => byte > 0x7f);
   if (at < 0) return undefined;
@@ -83,7 +90,7 @@ function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
 }
 
-/** Says whether a row is empty, a comment, a code fence of Markdown, or the header again. */
+/** Whether a row is empty, a comment, a Markdown code fence, or a repeat of the header. */
 export function isFillerRow(cells: readonly string[], titles: readonly string[]): boolean {
   return (
     cells.every((cell, at) => cell === '' || (at === 0 && cell === '```')) ||
@@ -92,7 +99,7 @@ export function isFillerRow(cells: readonly string[], titles: readonly string[])
   );
 }
 
-/** Says whether a cell is the caption of a row of totals, such as `Total` or `Sum: 3 devices`. */
+/** Whether a cell is the caption of a row of totals, such as `Total` or `Sum: 3 devices`. */
 export function isTotalCaption(cell: string): boolean {
   return /^(?:(?:grand |sub-?)?totals?|sum|summe|gesamt(?:summe|ergebnis)?|totaal|totale|合计|总计)(?: ?:|: .*| \(.*\))?$/i.test(
     cell,

@@ -25,7 +25,7 @@ export function decodeTextFile(bytes: Uint8Array): FileText {
   return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'a damaged file in UTF-16' };
 }
 
-/** The encoding that the first bytes of a file show, for a file that is read in pieces. */
+/** Detects the encoding from the first bytes, for a file that is read in chunks. */
 export function findEncoding(start: Uint8Array): MarkedEncoding['encoding'] {
   return findMarked(start).encoding;
 }
@@ -50,7 +50,10 @@ const encodings: readonly MarkedEncoding[] = [
   { encoding: 'utf-16be', mark: [0xfe, 0xff] },
 ];
 
-/** Files that people write begin with an ASCII character. UTF-16 makes one byte and a zero of it. */
+/**
+ * Guesses the encoding of a file without a byte order mark. Handwritten files begin with an ASCII character, which in
+ * UTF-16 is one non-zero byte and one zero byte.
+ */
 function withoutMark([first, second]: Uint8Array): MarkedEncoding {
   if (first === undefined || second === undefined || (first === 0) === (second === 0)) return plain;
   return { encoding: first === 0 ? 'utf-16be' : 'utf-16le', mark: [] };
@@ -73,7 +76,7 @@ function tryDecode(encoding: Encoding, bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Finds the first byte that is not UTF-8, line by line, because each of them is decoded again. */
+/** Finds the first byte that is not valid UTF-8, by decoding the lines again one at a time. */
 function locateFault(bytes: Uint8Array): FileText {
   let line = 1;
   let start = 0;

@@ -4,7 +4,7 @@ export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 /** A size with its unit, such as `64KiB` or `1GB`. Each unit is 1024 times the one before it, with or without the `i`. */
 export type Size = `${number}${'B' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'iB'}`}`;
 
-/** What a number without a unit means. */
+/** The unit of a number that is given without one, or `refused` if a unit is required. */
 export type BareUnit = 'ms' | 's' | 'refused';
 
 const timeUnits = [
@@ -15,7 +15,7 @@ const timeUnits = [
   ['ms', 1, /^ms$/i],
 ] as const;
 
-/** The whole milliseconds of a time such as `30s`, `1.5h` or `2 min`; `undefined` if the text is no time. */
+/** Parses a duration such as `30s`, `1.5h` or `2 min` into whole milliseconds. Returns `undefined` if it is invalid. */
 export function findDurationMs(text: string, bare: BareUnit = 'refused'): number | undefined {
   const [, amount, given = bare] = /^(\d+(?:\.\d+)?)\s?([a-z]+)?$/i.exec(text.trim()) ?? [];
   // `M` may mean months.
@@ -25,7 +25,7 @@ export function findDurationMs(text: string, bare: BareUnit = 'refused'): number
   return Number.isSafeInteger(ms) ? ms : undefined;
 }
 
-/** The bytes of a size such as `64KiB`, `1.5 GB` or `4096`; `undefined` if the text is no size. */
+/** Parses a size such as `64KiB`, `1.5 GB` or `4096` into bytes. Returns `undefined` if it is invalid. */
 export function findSizeBytes(text: string): number | undefined {
   const [, amount, unit = ' '] = /^(\d+(?:\.\d+)?)\s?(?:([kmgt])i?)?b?$/.exec(text.trim().toLowerCase()) ?? [];
   // `1.024` may be a thousand and twenty-four, as many countries write it.

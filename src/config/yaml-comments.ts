@@ -1,8 +1,9 @@
 const marker = /^---(?:[ \t]+|$)/;
 
 /**
- * The text of a document with the comments around it, and without its `---`. `start` is the beginning of its first line with content. `linesAbove`
- * counts the lines before that one. A comment before the first `---` of a file belongs to the first document.
+ * Extracts the source of one YAML document, with its surrounding comments and without its `---`. `start` is the offset
+ * of its first line with content, and `linesAbove` counts the returned lines before that one. A comment before the
+ * first `---` of a file belongs to the first document.
  */
 export function cutDocument(text: string, start: number, end: number): { source: string; linesAbove: number } {
   const content = cutContent(text, start, findCommentsEnd(text, end));
@@ -12,7 +13,7 @@ export function cutDocument(text: string, start: number, end: number): { source:
   return { source: [...lines, content].join('\n'), linesAbove: lines.length };
 }
 
-/** The same without the comments around it. */
+/** Like `cutDocument`, but without the surrounding comments. */
 export function cutContent(text: string, start: number, end: number): string {
   const content = text.slice(start, end).replace(/^--- /, '    ');
   return content.endsWith('\n') ? content : `${content}\n`;
@@ -37,13 +38,13 @@ function readAbove(text: string, start: number): string[] {
   return hasContent(rest) ? lines : [...readHeading(text, stopAt), rest, ...lines];
 }
 
-/** The comments above a `---`, unless they end an earlier document. */
+/** Returns the comments above a `---`, unless they belong to the previous document. */
 function readHeading(text: string, markerAt: number): string[] {
   const { lines, stop } = readComments(text, markerAt);
   return stop === undefined || /^\.{3}(?:\s|$)/.test(stop) ? lines : [];
 }
 
-/** The comments and empty lines above a line, and the line that is above those. */
+/** Returns the comments and blank lines above `start`, and the first line with content above them (`stop`). */
 function readComments(text: string, start: number): { lines: string[]; stop?: string; stopAt: number } {
   const lines: string[] = [];
   for (let at = start; at > 0;) {

@@ -1,14 +1,15 @@
 import type { CST } from 'yaml';
 
 /**
- * The parser holds each item of a list in brackets as a key, and makes values of all of them in one step when the list ends. This class does that
- * earlier for the finished items of the usual kind, which the parser then leaves as they are.
+ * Avoids a long pause at the end of a large flow sequence (`[a, b]`). The YAML parser stores each item as a key, and
+ * converts all of them to values in one step at the closing bracket. This class converts finished ordinary items
+ * earlier, and the parser then leaves them alone.
  */
 export class FlowLists {
-  /** How many items of each open list were looked at. */
+  /** Number of items already examined in each open sequence. */
   readonly #seen = new WeakMap<CST.Token, number>();
 
-  /** Takes the stack of the parser. */
+  /** Converts the finished items of all open flow sequences on the parser's stack. */
   settle(stack: readonly CST.Token[]): void {
     for (const token of stack) {
       if (token.type !== 'flow-collection' || token.start.type !== 'flow-seq-start') continue;
@@ -24,7 +25,10 @@ export class FlowLists {
   }
 }
 
-/** Returns `undefined` for an item that may be a pair. What follows the value, such as a comment, becomes its end. */
+/**
+ * Converts an item's key to a value, or returns `undefined` if the item may be a pair. Trailing tokens, such as a
+ * comment, move to the value's `end`.
+ */
 function toValueItem({ start, key, sep, value }: CST.CollectionItem): CST.CollectionItem | undefined {
   if (key === undefined || key === null || sep === undefined || value !== undefined || !hasEnd(key)) return undefined;
   if (start.some(isSignOfPair) || sep.some(isSignOfPair)) return undefined;

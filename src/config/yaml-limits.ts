@@ -3,32 +3,38 @@ import { countSteps } from '../base/time/slices.js';
 import { shareOfHeap } from '../base/heap-table.js';
 import { FlowLists } from './yaml-flow-lists.js';
 
-/** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */
+/** Resource limits for one untrusted YAML document. A token takes up to 500 bytes while its document is parsed. */
 export interface YamlLimits {
-  /** Names, values, signs, comments, line ends and escapes. It also limits the names and values that aliases repeat. */
+  /**
+   * Maximum number of names, values, punctuation marks, comments, line ends and escapes. It also limits the number of
+   * nodes after aliases are expanded.
+   */
   readonly tokensMax: number;
-  /** Characters. It also limits those that aliases repeat. */
+  /** Maximum number of characters, before and after aliases are expanded. */
   readonly lengthMax: number;
-  /** Aliases and tags together. Some work for each of them searches the whole document. */
+  /** Maximum number of aliases and tags together. Each of them can cause a search of the whole document. */
   readonly marksMax: number;
 }
 
-/** Ends the reading at an offset of the text. `excess` says what the document has too much of. */
+/** Aborts parsing at an offset of the text. `excess` describes the limit that was exceeded. */
 export type RefuseExcess = (offset: number, excess: string) => never;
 
-/** The parser and most readers of a tree are recursive. */
+/** Nesting limit, because the parser and most readers of its tree are recursive. */
 const depthMax = 100;
-/** Tokens that take some milliseconds. */
+/** Number of tokens per slice. Parsing them takes a few milliseconds. */
 const stepsPerSlice = 2000;
 const bytesPerToken = 512;
 
-/** The limits for an operator. A heap limit of 0 is unknown, and counts as a small one. */
+/** Returns the limits for an operator's documents. A heap limit of 0 means unknown, and is treated as a small heap. */
 export function findYamlLimits(heapLimitBytes: number): YamlLimits {
   const tokensMax = Math.max(100_000, Math.floor(shareOfHeap('yamlDocument', heapLimitBytes) / bytesPerToken));
   return { tokensMax, lengthMax: 4_000_000, marksMax: 10_000 };
 }
 
-/** Like `parser.parse`, but it counts each token before the parser gets it. So no tree is built of a document beyond the limits. `undefined` ends a slice. */
+/**
+ * Like `parser.parse`, but counts each token before the parser gets it, so that no tree is built for a document beyond
+ * the limits. Yields `undefined` at the end of each slice.
+ */
 export function* parseWithin(
   parser: Parser,
   text: string,
@@ -68,10 +74,13 @@ function isMark(token: string): boolean {
   return token.startsWith('*') || token.startsWith('!');
 }
 
-/** The lexer puts it before each text without quotes. */
+/** The control token that the lexer emits before each unquoted scalar. */
 const textMark = '\u001F';
 
-/** One long text is one token for the lexer, but each of its lines and escapes costs like a token. */
+/**
+ * Returns the cost of a token. A long scalar is one token for the lexer, but each of its lines and escapes costs as
+ * much as a token.
+ */
 function weigh(token: string, isText: boolean): number {
   if (!isText && (token === textMark || token.startsWith(' '))) return 0;
   const sign = !isText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
@@ -86,7 +95,10 @@ interface Size {
   depth: number;
 }
 
-/** Measures a document with its aliases written out. The parser's own limit overlooks long texts and empty lists. */
+/**
+ * Checks the size that a document has with its aliases expanded. The parser's own alias limit overlooks long strings
+ * and empty lists.
+ */
 export function checkAliases(
   { contents }: Document.Parsed,
   { tokensMax, lengthMax }: YamlLimits,

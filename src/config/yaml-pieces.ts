@@ -16,34 +16,45 @@ type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
 type Item = CST.CollectionItem;
 type ComposerOptions = ConstructorParameters<typeof Composer>[0];
 
-/** Names, values and comments of one piece, which takes some milliseconds. */
+/** Number of names, values and comments per chunk. Composing them takes a few milliseconds. */
 const pieceWeight = 2000;
-/** The composer reads a text in double quotes character by character. */
+/** Characters per chunk of a double-quoted string, which the composer reads slowly, one character at a time. */
 const textPieceLength = 32_768;
-/** More commas, anchors and tags than a correct item has before its key or its value. */
+/** Limit on the commas, anchors and tags before the key or value of an item. A valid item has fewer. */
 const signsMax = 8;
-/** Nobody reads more, and each one has a stack trace. */
+/** Limit on collected errors. Nobody reads more, and each one holds a stack trace. */
 const errorsMax = 1000;
-/** The composer rebuilds the items of these, so it must see all of them. */
+/** Tags of collections that cannot be split, because the composer rebuilds their items and must see all of them. */
 const wholeTags = /^tag:yaml\.org,2002:(?:set|omap|pairs)$/;
 
 /**
- * The composer of the library makes the tree of a document in one step. This class gives it the items of each large collection in pieces, and leaves
- * one empty item in their place. `graft` exchanges that for them. The tree differs only in where it has comments.
+ * Composes one large YAML document incrementally. The composer of the `yaml` library turns a syntax tree into nodes in
+ * one synchronous step, which would block the event loop.
+ *
+ * The caller runs `cut`, then the composer, then `graft`. `cut` composes the items of each large collection in chunks,
+ * and leaves one empty placeholder item in the syntax tree. It also decodes each long double-quoted string, and leaves
+ * a dummy of the same length. `graft` replaces the placeholders with the real nodes, and adds the errors that `cut` has
+ * found. The result differs from that of the composer alone only in where comments are attached.
  */
 export class YamlPieces {
   readonly #composer: Composer;
   readonly #options: ComposerOptions;
   readonly #onWhole: (offset: number) => void;
-  /** The nodes that were cut out, by the start of their collection and the end of its empty item. */
+  /**
+   * The nodes that were cut out, keyed by the start offset of their collection and the end offset of its placeholder
+   * item.
+   */
   readonly #cut = new Map<string, readonly unknown[]>();
-  /** The long texts that were taken out, by their offsets. */
+  /** The decoded long strings that were cut out, by offset. */
   readonly #texts = new Map<number, string>();
   readonly #errors: YAMLError[] = [];
   readonly #warnings: YAMLError[] = [];
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
 
-  /** `composer` is that of the file. `onWhole` gets the offset of a very large collection that cannot be cut. */
+  /**
+   * `composer` is the composer of the whole file. `onWhole` receives the offset of a very large collection that cannot
+   * be split.
+   */
   constructor(composer: Composer, options: ComposerOptions, onWhole: (offset: number) => void) {
     this.#composer = composer;
     this.#options = options;
@@ -55,7 +66,7 @@ export class YamlPieces {
     if (isLarge(value)) yield* this.#cutPart(value, start, true);
   }
 
-  /** Completes what the composer has made of the rest. */
+  /** Puts the nodes and strings that were cut out back into the composed tree. */
   graft(tree: Document.Parsed): void {
     if (this.#cut.size + this.#texts.size > 0) this.#graftIn(tree.contents);
     if (this.#errors.length > 0) tree.errors = [...this.#errors, ...tree.errors].toSorted(byOffset);
@@ -64,16 +75,19 @@ export class YamlPieces {
 
   *#cutPart(token: Collection | CST.FlowScalar, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
     if ('items' in token) return yield* this.#cutIn(token, marks, mayCut);
-    // A tag decides what the text means.
+    // Leave a tagged string to the composer, because the tag determines its meaning.
     if (!marks.some(({ type }) => type === 'tag')) yield* this.#cutText(token);
     return 0;
   }
 
-  /** Leaves a text of the same length in single quotes, which is read at once. */
+  /**
+   * Decodes a long double-quoted string in chunks, and replaces it with a single-quoted dummy of the same length, which
+   * is fast to read.
+   */
   *#cutText(token: CST.FlowScalar): Sliced<void> {
     const { source, offset, indent } = token;
     const parts: string[] = [];
-    // A piece ends neither in an escape nor in white space, which may be folded.
+    // A chunk must end neither inside an escape nor in white space, which may be folded.
     const ending = /[^\\]{9}[^\s\\"]/g;
     const onError = (at: number, code: YAMLError['code'], message: string): void => {
       if (this.#errors.length < errorsMax) this.#errors.push(new YAMLParseError([at, at + 1], code, message));
@@ -84,7 +98,8 @@ export class YamlPieces {
       const piece = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
       const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: piece } as const;
       const { value } = CST.resolveAsScalar(part, true, onError);
-      // The composer gives a chain of single characters, which takes 32 bytes for each. Reading it makes it one text.
+      // The composer returns a rope of single characters, which takes 32 bytes for each. Splitting and joining flattens
+      // it.
       parts.push(value.split('\n').join('\n'));
       start = end;
       yield;
@@ -93,7 +108,10 @@ export class YamlPieces {
     Object.assign(token, { type: 'single-quoted-scalar', source: `'${'x'.repeat(source.length - 2)}'` });
   }
 
-  /** Returns the weight of what is left. `marks` stand before the collection. */
+  /**
+   * Composes and removes the items of a collection in chunks, and returns the weight of the items that remain. `marks`
+   * are the tokens before the collection, such as its tag.
+   */
   *#cutIn(token: Collection, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
     const isWhole = mayCut && marks.some((mark) => mark.type === 'tag' && this.#isWholeTag(mark.source));
     const isCut = mayCut && !isWhole;
@@ -118,7 +136,10 @@ export class YamlPieces {
     return weight + 1;
   }
 
-  /** An empty item stands for those before `end`, and one for those after the piece, because the composer has other rules for the first and the last. */
+  /**
+   * Composes one chunk of items. The composer has special rules for the first and last item, so empty items stand in
+   * for those before the chunk (up to offset `end`) and after it.
+   */
   #compose(token: Collection, items: readonly Item[], end: number | undefined): readonly unknown[] {
     const { offset, indent } = token;
     const piece = { ...token };
@@ -163,7 +184,7 @@ export class YamlPieces {
   }
 
   #isWholeTag(source: string): boolean {
-    // The composer reports a wrong tag.
+    // Ignore an invalid tag here: the composer reports it.
     return wholeTags.test(this.#findDirectives().tagName(source, () => undefined) ?? '');
   }
 
@@ -176,7 +197,10 @@ function weigh({ start, sep = [] }: Item): number {
   return 1 + start.length + sep.length;
 }
 
-/** Each would be a mistake of its own, and all are in one item, which cannot be cut. The first ones still show that it is wrong. */
+/**
+ * Drops excess indicators from an item. Each would cause its own error, and a single item cannot be split. The first
+ * few still show that the item is invalid.
+ */
 function dropSurplusSigns(item: Item): void {
   item.start = shorten(item.start);
   if (item.sep !== undefined) item.sep = shorten(item.sep);
@@ -191,19 +215,19 @@ function marksOfValue({ start, sep = start }: Item): readonly CST.SourceToken[] 
   return sep;
 }
 
-/** A comment or a comma at the end of a collection stays there. */
+/** Whether an item is only a trailing comment or comma, which must stay in its collection. */
 function isTrailer(items: readonly Item[], index: number): boolean {
   const { key, sep, value } = items[index] ?? {};
   return index === items.length - 1 && (key ?? sep ?? value) === undefined;
 }
 
-/** It may take long to compose. */
+/** Whether a token may take long to compose: any collection, or a long double-quoted string. */
 function isLarge(token: CST.Token | null | undefined): token is Collection | CST.FlowScalar {
   if (token?.type === 'double-quoted-scalar') return token.source.length > textPieceLength;
   return token?.type === 'block-map' || token?.type === 'block-seq' || token?.type === 'flow-collection';
 }
 
-/** An item without a value that ends at `end`. */
+/** Creates a placeholder item without a value, which ends at offset `end`. */
 function emptyItem(token: Collection, end: number): Item {
   const { indent } = token;
   const empty = { type: 'scalar', offset: end, indent, source: '' } as const;
@@ -221,7 +245,7 @@ function endOf(item: unknown): number | undefined {
   return isNode(node) ? node.range?.[2] : undefined;
 }
 
-/** Sorts mistakes by their place. */
+/** Comparator that sorts errors by their position. */
 export function byOffset(left: YAMLError, right: YAMLError): number {
   return left.pos[0] - right.pos[0];
 }
