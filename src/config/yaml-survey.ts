@@ -14,13 +14,16 @@ import {
 import { countSteps, type Sliced } from '../base/time/slices.js';
 import { byOffset } from './yaml-pieces.js';
 
-/** What one walk through a tree finds, so that no reader needs another one. */
+/** The results of a single walk over a YAML tree, so that its readers need no walk of their own. */
 export interface YamlSurvey {
-  /** All scalars that are no keys. */
+  /** All scalars that are not keys. */
   readonly values: readonly Scalar[];
   /** The scalars with the tag `!file`. */
   readonly files: readonly Scalar[];
-  /** YAML reads `*secret`, `&secret` and `!secret` as marks without a value. This is the offset of the first one. */
+  /**
+   * Offset of the first value that was lost because YAML read it as an alias, an anchor or a tag, as in `*secret`,
+   * `&secret` or `!secret`.
+   */
   readonly lostAt: number | undefined;
 }
 
@@ -29,7 +32,10 @@ type Target = Scalar | YAMLMap | YAMLSeq;
 const nodesPerSlice = 10_000;
 const repeatedKeysMax = 1000;
 
-/** Also adds repeated keys to the errors, and ties each alias to its anchor. The library would search the whole document for each key and each alias. */
+/**
+ * Walks a tree once. It also adds duplicate keys to `tree.errors`, and binds each alias to its anchor, because the
+ * library would search the whole document for each key and each alias.
+ */
 export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   const [values, files, lost, repeated]: [Scalar[], Scalar[], number[], number[]] = [[], [], [], []];
   const anchors = new Map<string, Target>();
@@ -73,7 +79,10 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   return { values, files, lostAt: lost[0] };
 }
 
-/** With a context, the method of the library also counts the uses of the anchor. */
+/**
+ * Makes an alias resolve to `target` without a search. With a context it still calls the library's method, which also
+ * counts the uses of the anchor.
+ */
 function tie(alias: Alias, target: Target | undefined): void {
   const aliasResolveCache = target === undefined ? [] : [target];
   alias.resolve = (tree, context) =>

@@ -1,6 +1,7 @@
 /**
- * Repairs white space that editors and web pages bring into a file and that the YAML parser does not accept: single carriage returns as line ends, and
- * non-breaking spaces in the indentation or behind the name of a field. Every character keeps its position.
+ * Repairs white space that editors and web pages put into a file and that the YAML parser rejects: lone carriage
+ * returns as line ends, and non-breaking spaces in the indentation or after a field name. Every character keeps its
+ * position.
  */
 export function repairYaml(text: string): string {
   return text
@@ -8,10 +9,12 @@ export function repairYaml(text: string): string {
     .replaceAll(/^[ \u00a0]*(?:- *)?[\w.-]*:?\u00a0+/gm, (begin) => begin.replaceAll('\u00a0', ' '));
 }
 
-/** A block of bridges in HOCON. With a colon the line could be YAML. */
+/**
+ * Matches a block of bridges in NanoMQ's HOCON format. A line with a colon does not match, because it could be YAML.
+ */
 export const nanomqBlock: RegExp = /^[ \t]*bridges(?:\.mqtt\b[^:\n]*|[ \t=]*)\{/m;
 
-/** Finds the usual causes of YAML that cannot be parsed. The parser complains about their consequences, often in another line. */
+/** Finds common causes of invalid YAML. The parser reports only their consequences, often on another line. */
 export function findYamlHabit(text: string):
   | {
       readonly place: { readonly line: number; readonly column: number };
@@ -20,7 +23,7 @@ export function findYamlHabit(text: string):
     }
   | undefined {
   const lines = text.split('\n');
-  // First, because such a file may have tabs too.
+  // Check for NanoMQ first, because such a file may also have tabs.
   const blockAt = lines.findIndex((line) => nanomqBlock.test(line));
   if (blockAt >= 0) {
     const found = 'a config file of NanoMQ; convert it with scalebus import FILE';

@@ -15,15 +15,21 @@ import {
 } from 'yaml';
 import { countSteps, type Sliced } from '../base/time/slices.js';
 
-/** The result for a tree with a mistake, or with a key that is an object. The library must convert it, or says what is wrong. */
+/**
+ * Returned by `treeToValue` for a tree that has an error, or a key that is an object. The caller must then use the
+ * library, which converts the tree or reports the error.
+ */
 export const notPlain: unique symbol = Symbol('not plain');
 
 const nodesPerSlice = 5000;
-/** The library's limit for the uses of an anchor times the uses of those inside it. */
+/** The library's limit on the uses of an anchor, multiplied by the uses of the anchors inside it. */
 const aliasCountMax = 100;
 const [mergeTag, setTag, orderedTag] = ['merge', 'set', 'omap'].map((name) => `tag:yaml.org,2002:${name}`);
 
-/** What `toJS` of the library gives, with pauses. `read` gives the value of each scalar that is no key. */
+/**
+ * Converts a tree like the library's `toJS`, but yields regularly. `read` returns the value of each scalar that is not
+ * a key.
+ */
 export function* treeToValue(tree: Document, read: (node: Scalar) => unknown): Sliced<unknown> {
   try {
     return yield* new Conversion(tree, read).convert(tree.contents);
@@ -38,7 +44,7 @@ class NotPlain extends Error {}
 interface Anchor {
   readonly value: unknown;
   uses: number;
-  /** What one use counts; 0 until it is known. */
+  /** The cost of one use of this anchor, or 0 until it is computed. */
   weight: number;
 }
 
@@ -72,7 +78,10 @@ class Conversion {
     return list;
   }
 
-  /** It runs before the parts are made, because they may refer to the node. */
+  /**
+   * Records the value of a node that has an anchor. This happens before its children are converted, because they may
+   * refer to it.
+   */
   #note<Value>(node: Node, value: Value): Value {
     if ('anchor' in node && Boolean(node.anchor)) this.#anchors.set(node, { value, uses: 1, weight: 0 });
     return value;
@@ -82,7 +91,7 @@ class Conversion {
   *#use(alias: Alias): Sliced<Node> {
     const target = alias.resolve(this.#tree);
     if (target === undefined) throw new NotPlain();
-    // What is only merged has no value of its own yet.
+    // A map that has only been merged so far has no value of its own yet.
     if (!this.#anchors.has(target)) yield* this.convert(target);
     const anchor = this.#anchors.get(target);
     if (anchor === undefined) throw new NotPlain();

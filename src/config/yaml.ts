@@ -31,24 +31,26 @@ export interface Place {
   readonly column: number;
 }
 
-/** A mistake with its position. */
+/** An error with its position. */
 export interface PlacedFault extends Place {
   readonly message: string;
 }
 
-/** How a text is parsed. */
 export interface YamlOptions {
   /** Merges the fields of another map at `<<`, as YAML 1.1 does. */
   readonly merge?: boolean;
-  /** Every scalar is a text. */
+  /** With `failsafe`, every scalar is a string. */
   readonly schema?: 'failsafe';
-  /** For a text from outside. What is stored, or is a file of the node, must open whatever its size. */
+  /**
+   * Limits for untrusted input. Omit them for stored documents and the node's own files, which must load whatever their
+   * size.
+   */
   readonly limits?: YamlLimits | undefined;
-  /** Names the text in the error about a limit. */
+  /** File name for the error about an exceeded limit. */
   readonly file?: string;
 }
 
-/** A document as YAML reads it, and with each scalar as it was typed. */
+/** A document in two forms: `value` as YAML interprets it, and `typed` with each scalar as its source text. */
 export interface YamlValues {
   readonly value: unknown;
   readonly typed: unknown;
@@ -56,13 +58,13 @@ export interface YamlValues {
 
 const fileTag: ScalarTag = { tag: '!file', resolve: (name) => name };
 
-/** The documents of the texts that `withYaml` holds now. */
+/** Parsed documents by their source text, cached while the callback of `withYaml` runs. */
 const held = new Map<string, { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }>();
 const queues = new WeakMap<Clock, { readonly queue: SliceQueue; readonly backlog: Backlog }>();
 const waitingLengthMax = 8_000_000;
-/** Each takes some kilobytes, however short it is. */
+/** Maximum number of documents in a text. Each takes a few kilobytes, however short it is. */
 const documentsMax = 10_000;
-/** A text up to this length is parsed in some milliseconds. */
+/** A text up to this length is parsed in a few milliseconds, so it needs no slices. */
 const shortLengthMax = 4096;
 
 /** Parses the documents of a YAML or JSON text, one at a time. Throws `too-large` beyond the `limits`. */
@@ -72,15 +74,18 @@ export function* parseYaml(text: string, options: YamlOptions = {}): Generator<Y
   else for (const step of parse(text, options, false)) if (step !== undefined) yield step;
 }
 
-/** The same for a node that must do other work meanwhile. `undefined` ends a slice. */
+/** Like `parseYaml`, for a node that must stay responsive. Yields `undefined` at the end of each slice. */
 export function parseYamlInSlices(text: string, options: YamlOptions = {}): Generator<YamlDocument | undefined> {
   return parse(text, options, true);
 }
 
 /**
- * Parses a long text in slices, and then calls `use`. Until that has ended, `parseYaml` of this text with the same `merge` takes no time. So readers that
- * cannot wait, such as the check of a kind, do not parse it again. The texts of one node are parsed one after the other. Throws `overloaded` if
- * too many with `limits` wait. The callers limit the others.
+ * Parses a long text in slices, caches the result, and calls `use`. Until `use` has finished, `parseYaml` returns the
+ * cached documents for the same text and `merge`, so that synchronous readers, such as the validation of a resource
+ * kind, do not parse it again.
+ *
+ * A node parses one text at a time. Throws `overloaded` if too much text with `limits` is queued. Callers must limit
+ * the other texts themselves.
  */
 export async function withYaml<Result>(
   clock: Clock,
@@ -119,7 +124,7 @@ function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocumen
   return documents;
 }
 
-/** This is the only call of the parser. */
+/** The only place that calls the YAML parser. With `cuts`, large collections are composed in chunks. */
 function* parse(
   given: string,
   { limits, file = 'text', ...options }: YamlOptions,
@@ -140,7 +145,7 @@ function* parse(
   const onWhole = (offset: number): void => {
     if (limits !== undefined) refuse(offset, 'some thousand items in a !!set, !!omap or !!pairs');
   };
-  // The composer gives a document only when it gets the next one.
+  // A queue, because the composer emits a document only when it receives the next one.
   const open: YamlPieces[] = [];
   function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
     for (const tree of trees) {
@@ -177,18 +182,21 @@ export class YamlDocument {
     this.lines = lines;
   }
 
-  /** It has nothing but comments. */
+  /** Whether the document has nothing but comments. */
   get isEmpty(): boolean {
     const { contents } = this.tree;
     return contents === null || (isScalar(contents) && contents.value === null);
   }
 
-  /** Why the document is not valid YAML. The message never quotes the file. `allowsTags` is for files that other programs read too. */
+  /**
+   * Returns why the document is not valid YAML. The message never quotes the file. `allowsTags` accepts unknown tags,
+   * for files that other programs also read.
+   */
   findFault({ allowsTags = false } = {}): PlacedFault | undefined {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
     const fault = toFault(errors[0]) ?? toLostValue(this.#survey) ?? toFault(tag);
-    // HOCON without comments is one long text for YAML.
+    // YAML reads HOCON without comments as one long string, and reports no error.
     const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
     const habit = fault !== undefined || isHocon ? findYamlHabit(this.text) : undefined;
     if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
@@ -198,7 +206,7 @@ export class YamlDocument {
     return { ...this.placeAt(fault.offset), message };
   }
 
-  /** What an alias repeats. */
+  /** Returns the node that an alias refers to. */
   resolve(alias: Alias): Node | undefined {
     return alias.resolve(this.tree);
   }
@@ -208,12 +216,15 @@ export class YamlDocument {
     return this.#survey.files.map(({ source = '', range }) => ({ name: source, ...this.placeAt(range?.[0] ?? 0) }));
   }
 
-  /** The value as YAML reads it, and with each scalar as it was typed. `!file` gives what `findFile` returns, and its name in `typed`. */
+  /**
+   * Returns the value as YAML interprets it, and with each scalar as its source text. A `!file` scalar becomes the
+   * result of `findFile` in `value`, and the file name in `typed`.
+   */
   values(findFile?: (name: string) => unknown): YamlValues {
     return finishNow(this.valuesInSlices(findFile));
   }
 
-  /** The same with pauses. */
+  /** Like `values`, but yields regularly. */
   *valuesInSlices(findFile?: (name: string) => unknown): Sliced<YamlValues> {
     const { values } = this.#survey;
     const files = values.filter(({ tag }) => tag === '!file');
@@ -227,7 +238,7 @@ export class YamlDocument {
     return { value, typed: typed === notPlain ? this.#toValue(values, readTyped) : typed };
   }
 
-  /** The value of the tree with other values in some of its scalars. */
+  /** Converts the tree with the library, while the values of `scalars` are temporarily replaced. */
   #toValue(scalars: readonly Scalar[], replace: (node: Scalar) => unknown): unknown {
     const before = scalars.map(({ value }) => value);
     try {
@@ -244,7 +255,10 @@ export class YamlDocument {
     return { line: Math.max(1, line), column: Math.max(1, col) };
   }
 
-  /** The position of a value, or of the name of its field. For a missing value it is that of the nearest field around it. */
+  /**
+   * Returns the position of a value, or of its field name. For a missing value, it returns that of the nearest
+   * enclosing field.
+   */
   placeOf(path: FieldPath, part: 'name' | 'value' = 'value'): Place {
     let node: unknown = this.tree.contents;
     let offset = this.tree.contents?.range[0] ?? 0;
@@ -258,7 +272,10 @@ export class YamlDocument {
     return this.placeAt(offset);
   }
 
-  /** The mistakes of an error of `read` with their positions; `undefined` for another error. `base` is the path of what was read. */
+  /**
+   * Adds positions to the field errors in an error thrown by `read`. Returns `undefined` for any other error. `base` is
+   * the path of the value that was read.
+   */
   locate(error: unknown, base: FieldPath = [], part?: 'name'): readonly PlacedFault[] | undefined {
     const details = readField(error, 'details');
     if (!Array.isArray(details) || details.length === 0) return undefined;
@@ -296,7 +313,7 @@ function toFault(error: YAMLError | undefined): Fault | undefined {
   return { offset: error.pos[0], message };
 }
 
-/** A node must not start without its key because YAML took that for a mark. */
+/** Reports a value that YAML took for an alias, an anchor or a tag. Otherwise a node could start without its key. */
 function toLostValue({ lostAt: offset }: YamlSurvey): Fault | undefined {
   return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }

@@ -6,16 +6,18 @@ import type { Sliced } from '../../base/time/slices.js';
  * Date, Map, Set and typed arrays. An implementation may accept more and says so.
  */
 export interface Codec {
-  /** Its name on the wire, as a media type: `application/msgpack`. */
+  /** The codec's name on the wire, as a media type: `application/msgpack`. */
   readonly name: string;
   /** Throws `invalid-value` for a value that it cannot encode. The returned bytes MUST NOT change later. */
   encode(value: unknown): Uint8Array;
   /**
-   * Throws `invalid-value` for malformed bytes. It MUST limit time and memory whatever the bytes are. The bytes may change after the call, so
-   * it copies what it keeps.
+   * Throws `invalid-value` for malformed bytes. It MUST bound its time and memory for any input. The bytes may change
+   * after the call, so it must copy any that it retains.
    */
   decode(bytes: Uint8Array): unknown;
-  /** Optional: `encode` with pauses, for a long value. The value MUST NOT change until it has ended. */
+  /**
+   * Optional: like `encode`, but yields regularly, for a long value. The value MUST NOT change until it has finished.
+   */
   encodeInSlices?(value: unknown): Sliced<Uint8Array>;
 }
 
@@ -25,11 +27,17 @@ export interface Codec {
  * is encoded only once for all lanes.
  */
 export interface LaneCodec extends Codec {
-  /** Names of the newer forms that this codec can read. Nodes exchange them when a link starts. */
+  /** Names of the newer encodings that this codec can read. Nodes exchange them when a link starts. */
   readonly capabilities: readonly string[];
-  /** Creates the encoder for all peers with these capabilities. It MUST NOT use a form that needs another one. */
+  /**
+   * Creates the encoder for all peers with these capabilities. It MUST NOT use an encoding that needs any other
+   * capability.
+   */
   createEncoder(capabilities: ReadonlySet<string>): LaneEncoder;
-  /** Creates the decoder for one peer, from its start to its stop. It refuses a value whose objects would take more than `heapBytesMax`. */
+  /**
+   * Creates the decoder for one peer, which lasts until that peer stops. It rejects a value whose objects would take
+   * more than `heapBytesMax`.
+   */
   createDecoder(heapBytesMax?: number): LaneDecoder;
 }
 
@@ -44,8 +52,8 @@ export interface LaneEncoder {
   /** Throws `invalid-value`. The returned bytes MUST NOT change later. */
   encode(value: unknown): Uint8Array;
   /**
-   * Optional: writes the result of `encode` at the end of `writer`, which saves an object for each value. When it throws `invalid-value`,
-   * the caller removes what was written.
+   * Optional: appends the result of `encode` to `writer`, which saves one allocation per value. If it throws
+   * `invalid-value`, the caller removes what was written.
    */
   encodeInto?(value: unknown, writer: ByteWriter): void;
   /** Optional: like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
@@ -54,7 +62,10 @@ export interface LaneEncoder {
   readonly takesPacked?: boolean;
 }
 
-/** 16 KiB and space for the rest of a message. A link sends longer payloads by reference. */
+/**
+ * Maximum size of a result that `encodeLent` may overwrite: 16 KiB plus room for the rest of a message. A link sends
+ * longer payloads by reference.
+ */
 export const lentBytesMax = 16_896;
 
 /** The receiving side of a `LaneCodec`. */
@@ -64,6 +75,8 @@ export interface LaneDecoder {
   define(bytes: Uint8Array): boolean;
   /** Decodes one value from `start` to `end`, under the same rules as `Codec.decode`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown;
-  /** Optional: `decode` with pauses, for a long value. The bytes MUST NOT change until it has ended. */
+  /**
+   * Optional: like `decode`, but yields regularly, for a long value. The bytes MUST NOT change until it has finished.
+   */
   decodeInSlices?(bytes: Uint8Array): Sliced<unknown>;
 }

@@ -1,19 +1,20 @@
 /**
- * An instance of a registered class travels in an envelope: `new Set(['scalebus.class', [name, data]])`. Every release can read, store and
- * forward a set. No JSON can forge one, and no fast path reads one, so other values pay nothing for the search.
+ * An instance of a registered class is sent in an envelope: `new Set(['scalebus.class', [name, data]])`. It is a set
+ * because every release can read, store and forward one, JSON cannot forge one, and no fast path handles one, so other
+ * values pay nothing for the check.
  */
 import { isPlainObject } from '../../base/data.js';
 import type { Logger } from '../../base/logger.js';
 import { textToBytes } from '../../base/text.js';
 import { decodeInstance, encodeInstance, findClassOf } from './register-class.js';
 
-/** Hears the name of a received class that this process has not registered. */
+/** Called with the name of a received class that this process has not registered. */
 export type OnUnknownClass = (name: string) => void;
 
 const mark = 'scalebus.class';
-/** MessagePack for the start of a list of two, and the mark. */
+/** The MessagePack encoding of the start of an envelope's items: an array of two, and `mark`. */
 const markBytes = Uint8Array.of(0x92, 0xa0 + mark.length, ...textToBytes(mark));
-/** A peer chooses the names, so later ones are not logged. */
+/** Maximum number of class names to warn about. A peer chooses the names, so they must be limited. */
 const warnedNamesMax = 256;
 
 /** A `Replacer` that puts registered instances into envelopes, and converts the others. */
@@ -23,13 +24,16 @@ export function wrapInstance(value: object): unknown {
   return registered === undefined ? data : new Set([mark, [registered.name, data]]);
 }
 
-/** Says whether the items of a set, which begin at `start`, are those of an envelope. */
+/** Whether the encoded items of a set, which begin at `start`, are those of an envelope. */
 export function isEnvelopeAt(bytes: Uint8Array, start: number): boolean {
   for (let at = 0; at < markBytes.length; at += 1) if (bytes[start + at] !== markBytes[at]) return false;
   return true;
 }
 
-/** Returns the instance for an envelope whose data is unwrapped already, and any other set as it is. Throws `invalid-value`. */
+/**
+ * Returns the instance for an envelope whose data is already unwrapped. Any other set is returned unchanged. Throws
+ * `invalid-value`.
+ */
 export function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass): unknown {
   if (set.size !== 2) return set;
   const [first, content] = set;
@@ -37,7 +41,10 @@ export function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass)
   return decodeInstance(content[0], content[1], onUnknown);
 }
 
-/** Replaces all envelopes in data that was just decoded or copied, which it changes. Throws `invalid-value`. */
+/**
+ * Replaces all envelopes with instances. It modifies `data` in place, so that must be freshly decoded or copied. Throws
+ * `invalid-value`.
+ */
 export function unwrapInstances(data: unknown, onUnknown?: OnUnknownClass): unknown {
   const unwrap = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null) return value;
@@ -50,7 +57,7 @@ export function unwrapInstances(data: unknown, onUnknown?: OnUnknownClass): unkn
   return unwrap(data);
 }
 
-/** Warns once for each name. */
+/** Creates a handler that logs one warning for each unknown class name. */
 export function createUnknownClassWarning(logger: Logger): OnUnknownClass {
   const warned = new Set<string>();
   return (given) => {

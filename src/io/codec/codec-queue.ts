@@ -4,16 +4,24 @@ import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { isHeavy } from './known-bytes.js';
 
-/** The long values of one node are written and read one after the other, so only one has an unfinished result in memory. */
+/**
+ * Returns the queue in which a node encodes and decodes its long values one at a time, so that only one has a partial
+ * result in memory.
+ */
 export const findCodecQueue: (clock: Clock) => SliceQueue = perClock((clock) => new SliceQueue(clock));
 
-/** Runs the first slice of a work now, and the others in that queue. So a short work needs no promise. */
+/**
+ * Runs the first slice of a task synchronously, and the rest in the codec queue. A short task thus needs no promise.
+ */
 export function finishSoon<Result>(clock: Clock, work: Sliced<Result>): Result | Promise<Result> {
   const first = work.next();
   return first.done === true ? first.value : findCodecQueue(clock).run(work);
 }
 
-/** Encodes a heavy value in slices; it MUST NOT change meanwhile. Returns `undefined` if the value is light, or if the codec cannot pause. */
+/**
+ * Encodes a heavy value (see `isHeavy`) in slices. The value MUST NOT change meanwhile. Returns `undefined` if the
+ * value is not heavy, or if the codec has no `encodeInSlices`.
+ */
 export function encodeLater(clock: Clock, codec: Codec, value: unknown): Promise<Uint8Array> | undefined {
   const work = isHeavy(value) ? codec.encodeInSlices?.(value) : undefined;
   return work && findCodecQueue(clock).run(work);

@@ -12,40 +12,55 @@ import { textToBytes } from '../../base/text.js';
 import { unwrapInstances, wrapInstance } from './class-envelope.js';
 import { encodeInstance } from './register-class.js';
 
-/** The most fields of an object, and bytes of the name of a field, that the MessagePack of every release reads. */
+/**
+ * Limit on the number of fields in an object, and on the bytes in a field name, that the MessagePack decoder of every
+ * release accepts.
+ */
 export const fieldsMax = 65_535;
 
-/** Returns the value as data, by default with its instances converted by their `encode`, or else as for JSON. Throws `invalid-value` with the path of the part that is not data. */
+/**
+ * Converts a value to plain data. By default, an instance is converted by the `encode` of its class, or else as for
+ * JSON. Throws `invalid-value` with the path of the part that is not data.
+ */
 export function toEncodable(value: unknown, replace: Replacer = encodeInstance): unknown {
   try {
     const own = toOwnData(value, replace);
     if (own !== notData) return own;
   } catch {
-    // A getter or `toJSON` threw: the search below says so.
+    // A getter or `toJSON` threw. The search below reports it.
   }
-  // Envelopes would show in the path. If there is no fault without them, their levels are the fault.
+  // Search without envelopes, which would appear in the path. If that finds no error, their extra nesting levels were
+  // the cause.
   const fault = findDataFault(value, replace === wrapInstance ? encodeInstance : replace);
   throw dataError(fault ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
 }
 
-/** Returns what another node would get, or the value itself if it is data. Throws `invalid-value`. */
+/**
+ * Returns the value as another node would receive it, or the value itself if it is plain data. Throws `invalid-value`.
+ */
 export function toReceived(value: unknown): unknown {
   return findDataFault(value) === undefined ? value : unwrapInstances(toEncodable(value, wrapInstance));
 }
 
 let conversionCount = 0;
 
-/** The number of values that `toPackable` had to convert. If encoding leaves it as it was, the value has no instances. */
+/**
+ * Returns how many values `toPackable` has had to convert. If the count is unchanged after encoding a value, that value
+ * has no class instances.
+ */
 export function countConversions(): number {
   return conversionCount;
 }
 
-/** `toEncodable` for the MessagePack of nodes and streams, which also has registered classes and `fieldsMax`. `check` MUST call `checkWidth`. */
+/**
+ * `toEncodable` for the MessagePack of nodes and streams, which also wraps registered classes and enforces `fieldsMax`.
+ * `check` MUST call `checkWidth`.
+ */
 export function toPackable(value: unknown, check: CheckWide = checkWidth): unknown {
   try {
     if (isData(value, 0, check)) return value;
   } catch (error) {
-    // Other errors come from a getter, and `toEncodable` says so.
+    // Other errors come from a getter, and `toEncodable` reports them.
     if (error instanceof ClusterError && error.code === 'invalid-value') throw error;
   }
   conversionCount += 1;
@@ -54,12 +69,12 @@ export function toPackable(value: unknown, check: CheckWide = checkWidth): unkno
   return own;
 }
 
-/** Says whether the name of a field has more bytes than `fieldsMax`. */
+/** Whether a field name has more than `fieldsMax` bytes. */
 export function isNameTooLong(name: string): boolean {
   return name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
 }
 
-/** A `CheckWide`. Throws `invalid-value`. */
+/** A `CheckWide` that throws `invalid-value` if a field name or a field count exceeds `fieldsMax`. */
 export function checkWidth(name: string, count: number): void {
   const isLong = isNameTooLong(name);
   if (!isLong && count <= fieldsMax) return;

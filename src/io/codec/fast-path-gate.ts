@@ -1,6 +1,6 @@
 /**
- * Says whether a fast path is worth a try: always, until it has failed for many values in a row, and then once in a few. Values that the
- * fast path cannot handle would otherwise pay for it each time.
+ * Decides whether to try a fast path. It is always tried until it has failed for many values in a row, and then only
+ * occasionally. Otherwise values that the fast path cannot handle would pay for it every time.
  */
 export class FastPathGate {
   readonly #failuresMax: number;
@@ -10,7 +10,7 @@ export class FastPathGate {
     this.#failuresMax = failuresMax;
   }
 
-  /** Counts a failure, until `succeed` is called. */
+  /** Returns whether to try the fast path. Each call counts as a failure until `succeed` is called. */
   isWorthTrying(): boolean {
     this.#failures += 1;
     return this.#failures <= this.#failuresMax || this.#failures % oneIn === 0;

@@ -1,15 +1,18 @@
 /**
- * Makes V8 collect young objects before received byte arrays take too much memory.
+ * Makes V8 run a young-generation collection before received byte arrays take too much memory.
  *
- * Their bytes lie outside the heap, so they hardly fill the young space. V8 waits until they take 32 MiB, and by then it
- * counts them as a reason to mark the whole heap, each time. Garbage in the young space brings the cheap collection first.
+ * Their bytes are outside the heap, so they barely fill the young space. V8 waits until they take 32 MiB, and then runs
+ * a full collection each time. Allocating filler garbage in the young space triggers the cheap collection first.
  */
 class GcTrigger {
   #bytes = 0;
-  /** A field, so that the compiler cannot leave the allocation out. */
+  /** The latest filler. It is stored in a field so that the compiler cannot optimize the allocation away. */
   filler: unknown[] | undefined;
 
-  /** Counts new memory outside the heap. Short arrays come with enough objects of their own. */
+  /**
+   * Counts newly allocated off-heap bytes. Short arrays are ignored, because they come with enough heap objects of
+   * their own.
+   */
   count(byteCount: number): void {
     if (byteCount <= shortBytesMax) return;
     this.#bytes += byteCount;
@@ -20,11 +23,17 @@ class GcTrigger {
   }
 }
 
-/** A process has one heap. */
+/** The single instance, because a process has one heap. */
 export const gcTrigger: Pick<GcTrigger, 'count'> = new GcTrigger();
 
 const shortBytesMax = 1024;
-/** A young space of 16 MiB is then full after 12 MiB. With 20 MiB the full collections come back. */
+/**
+ * Off-heap bytes per filler. A young space of 16 MiB is then full after 12 MiB of arrays. At 20 MiB, the full
+ * collections return.
+ */
 const bytesPerFiller = 196_608;
-/** Just over half a page of the young space, which has 256 KiB. So each filler uses up a page, and only half of it is written. */
+/**
+ * Length of a filler: just over half of a 256 KiB page of the young space. Each filler thus uses up a page, while only
+ * half of it is written.
+ */
 const fillerItems = 16_300;

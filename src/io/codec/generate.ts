@@ -1,6 +1,7 @@
 /**
- * Runs generated code. No other file does. Names from a program's data MUST be in the text as JSON strings, never as code.
- * `values` are the names that the text may use beside its own. Throws when a flag of Node or a policy forbids code from text.
+ * Runs generated code. No other file does so. Names from user data MUST appear in `text` as JSON strings, never as
+ * code. `values` are the variables that the code may use. Throws if a Node flag or a policy forbids code generation
+ * from strings.
  */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- only the author of the text knows what it returns
 export function generate<Made>(text: string, values: Readonly<Record<string, unknown>> = {}): Made {
@@ -9,12 +10,12 @@ export function generate<Made>(text: string, values: Readonly<Record<string, unk
   return made;
 }
 
-/** Says whether this process allows code from text. */
+/** Whether this process allows code generation from strings. */
 export function canGenerate(): boolean {
   try {
     return generate<boolean>('return true;');
   } catch {
-    // The refusal is the answer.
+    // Code generation is forbidden.
     return false;
   }
 }

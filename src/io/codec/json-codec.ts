@@ -8,7 +8,9 @@ import { toJsonBytesInSlices } from './json-writer.js';
 import { losesDigits, parseExactJson } from '../../base/parse-json.js';
 import { toJson } from '../../base/plain-json.js';
 
-/** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
+/**
+ * JSON, for people and other programs. It carries strings, finite numbers, booleans, null, arrays and plain objects.
+ */
 export const jsonCodec: Codec = {
   name: 'application/json',
   encode(value: unknown): Uint8Array {
@@ -26,7 +28,10 @@ export const jsonCodec: Codec = {
   decode: (bytes) => decodeWith(JSON.parse, bytes),
 };
 
-/** JSON of RSocket programs. It writes like the HTTP API, and reads an integer as a string if a number would change its digits. */
+/**
+ * The JSON codec for external RSocket programs. It encodes like the HTTP API, and decodes an integer as a string if a
+ * number would change its digits.
+ */
 export const foreignJsonCodec: Codec = {
   name: jsonCodec.name,
   encode(value: unknown): Uint8Array {

@@ -1,3 +1,9 @@
+/**
+ * Writes JSON without blocking the event loop. The cost of a value is first estimated in *steps*, where one step is
+ * about the time to write one number. A value that fits one chunk is written synchronously. A longer array, object,
+ * string or byte array is split into chunks, with a yield after each, and runs in the node's codec queue. The output
+ * equals that of `toJson`, or of `JSON.stringify` for the functions named after it.
+ */
 import { bytesToBase64 } from '../../base/base64.js';
 import type { Clock } from '../../base/clock.js';
 import { isPlainObject } from '../../base/data.js';
@@ -7,34 +13,43 @@ import { findCodecQueue } from './codec-queue.js';
 import { eachPiece, TextBytes } from './text-bytes.js';
 import { wasWide } from './wide-objects.js';
 
-/** A step is about one number. A piece takes a few milliseconds. */
+/** Steps per chunk. Writing a chunk takes a few milliseconds. */
 const stepsPerPiece = 16_384;
 const answerSteps = 4 * stepsPerPiece;
 const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerNumberedField] = [2, 16, 3, 4];
-/** Deeper than any data. What lies below is left to `toJson`, which finds a cycle. */
+/** Nesting limit, deeper than any valid data. Anything below it is passed to `toJson`, which detects cycles. */
 const depthMax = 100;
 
-/** `toJson` for a value of any size. Long values of one node are written one at a time and in slices, and MUST NOT change meanwhile. */
+/**
+ * `toJson` for a value of any size. A node writes its long values one at a time and in slices, and they MUST NOT change
+ * meanwhile.
+ */
 export function writeJson(clock: Clock, value: unknown): string | Promise<string> {
   return findShortJson(value) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
-/** The same for an answer. A program may answer with an object that it goes on changing, so only a very long one is written later. */
+/**
+ * Like `writeJson`, with a higher threshold for a response. A handler may return an object that it keeps changing, so
+ * only a very long one is written asynchronously.
+ */
 export function writeAnswerJson(clock: Clock, value: unknown): string | Promise<string> {
   return findShortJson(value, answerSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
-/** The texts before and after the JSON of a value. */
+/** The strings to write before and after the JSON of a value. */
 export type JsonEnds = readonly [before: string, after: string];
 
 const noEnds: JsonEnds = ['', ''];
 
-/** `writeJson` for a socket. A long value becomes UTF-8, because the socket would encode a text in one step. */
+/**
+ * `writeJson` for a socket. A long value is returned as UTF-8, because the socket would encode a string in one blocking
+ * step.
+ */
 export function writeJsonToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
   return writeToSend(clock, value, ends, stepsPerPiece);
 }
 
-/** The same for `writeAnswerJson`. */
+/** Like `writeJsonToSend`, with the threshold of `writeAnswerJson`. */
 export function writeAnswerToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
   return writeToSend(clock, value, ends, answerSteps);
 }
@@ -50,42 +65,45 @@ export function findShortJson(value: unknown, steps = stepsPerPiece): string | u
   return piece.add(value, 0) ? piece.write(value) : undefined;
 }
 
-/** Says whether `toJson` of a value would take long. */
+/** Whether `toJson` of a value would take long. */
 export function isLongJson(value: unknown): boolean {
   return !new Piece({ steps: stepsPerPiece, isStandard: false }).add(value, 0);
 }
 
-/** The same for `JSON.stringify`, with the limit of an answer. */
+/** Whether `JSON.stringify` of a value would take long, by the threshold for responses. */
 export function isLongToStringify(value: unknown): boolean {
   return !new Piece({ steps: answerSteps, isStandard: true }).add(value, 0);
 }
 
-/** `toJson` with pauses. */
+/** `toJson` that yields regularly. */
 export function* toJsonInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
   let json = '';
   yield* writeValue(value, { steps, isStandard: false, put: (part) => void (json += part) }, 0);
   return json;
 }
 
-/** The same as UTF-8. */
+/** Like `toJsonInSlices`, but returns UTF-8. */
 export function toJsonBytesInSlices(value: unknown, ends = noEnds, steps = stepsPerPiece): Sliced<Uint8Array> {
   return writeUtf8(value, { steps, isStandard: false }, ends);
 }
 
-/** `JSON.stringify` with pauses and as UTF-8, for an object or a list. It writes a number for each byte, leaves maps and sets empty, and throws for a big integer. */
+/**
+ * `JSON.stringify` for an object or array, which yields regularly and returns UTF-8. Unlike `toJson`, it writes a
+ * number for each byte, leaves maps and sets empty, and throws for a bigint.
+ */
 export function stringifyInSlices(value: unknown, steps = stepsPerPiece): Sliced<Uint8Array> {
   return writeUtf8(value, { steps, isStandard: true }, noEnds);
 }
 
 interface Style {
-  /** The size of a piece. */
+  /** Steps per chunk. */
   readonly steps: number;
-  /** The text is that of `JSON.stringify`, and not that of `toJson`. */
+  /** True to write like `JSON.stringify`, false to write like `toJson`. */
   readonly isStandard: boolean;
 }
 
 interface Output extends Style {
-  /** Takes the next part of the text. */
+  /** Receives the next part of the JSON. */
   readonly put: (part: string) => void;
 }
 
@@ -109,7 +127,7 @@ function* writeValue(value: unknown, output: Output, depth: number): Sliced<void
 function* writeLong(value: unknown, output: Output, depth: number): Sliced<void> {
   if (typeof value === 'string') yield* writeText(value, output);
   else if (value instanceof Uint8Array && !output.isStandard) yield* writeBytes(value, output);
-  // Node's own class for bytes.
+  // A Node `Buffer`.
   else if (value instanceof Uint8Array && hasOwnJson(value)) yield* writeMembers(value, bufferForm, output, depth + 1);
   else if (typeof value !== 'object' || value === null || !hasMembers(value, output) || depth > depthMax) {
     output.put(writeWhole(value, output));
@@ -121,11 +139,11 @@ function writeWhole(value: unknown, { isStandard }: Style): string {
   return isStandard ? stringify(value) : toJson(value);
 }
 
-/** Counts what is written in one step. */
+/** Estimates the cost of the values that are written together, up to the budget of one chunk. */
 class Piece {
   readonly #style: Style;
   #left: number;
-  /** `JSON.stringify` writes it without help, which is several times faster. */
+  /** True while plain `JSON.stringify` can write the chunk without a replacer, which is several times faster. */
   #isPlain = true;
 
   constructor(style: Style) {
@@ -133,7 +151,9 @@ class Piece {
     this.#left = style.steps;
   }
 
-  /** Returns false if the value does not fit. It reads no more of it than would fit. */
+  /**
+   * Adds the cost of a value, and returns false if it does not fit. It traverses no more of the value than would fit.
+   */
   add(value: unknown, depth: number): boolean {
     this.#left -= typeof value === 'string' ? 1 + value.length / charactersPerStep : 1;
     if (typeof value === 'bigint') this.#isPlain = false;
@@ -173,7 +193,7 @@ class Piece {
     if (this.#style.isStandard && ArrayBuffer.isView(value)) this.#left -= value.byteLength * stepsPerNumberedField;
     else if (value instanceof Uint8Array) this.#left -= value.length / bytesPerStep;
     else if (ArrayBuffer.isView(value)) this.#left -= value.byteLength;
-    // Mostly a date, whose text takes as long as ten numbers.
+    // Usually a date, which takes as long to format as ten numbers.
     else this.#left -= 10;
     return this.#left >= 0;
   }
@@ -196,7 +216,10 @@ const objectForm: Form<readonly [string, unknown]> = {
   join: (fields) => Object.fromEntries(fields),
 };
 
-/** Writes short members together, and a long one alone. */
+/**
+ * Writes the members of an array or object. Short members are batched into chunks, and a long one is written
+ * recursively.
+ */
 function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output: Output, depth: number): Sliced<void> {
   let [comma, piece, members]: [string, Piece, Member[]] = ['', new Piece(output), []];
   const begin = (part: string): void => {
@@ -241,7 +264,7 @@ function* writeText(text: string, { put, steps }: Output): Sliced<void> {
   put('"');
 }
 
-/** A piece has a multiple of three bytes, so that only the last one has padding. */
+/** Writes bytes as base64. The size of a chunk is a multiple of three, so that only the last one has padding. */
 function* writeBytes(bytes: Uint8Array, { put, steps }: Output): Sliced<void> {
   const pieceBytes = steps * bytesPerStep;
   put('{"base64":"');
@@ -254,12 +277,15 @@ function* writeBytes(bytes: Uint8Array, { put, steps }: Output): Sliced<void> {
 
 function* eachField(object: object): Iterable<readonly [string, unknown]> {
   if (ArrayBuffer.isView(object)) {
-    // A list of the names of a million numbers would take long.
+    // Avoid `Object.keys`, which would take long for a typed array with a million numbers.
     for (let at = 0; at in object; at += 1) yield [String(at), Reflect.get(object, at)];
   } else for (const name of Object.keys(object)) yield [name, Reflect.get(object, name)];
 }
 
-/** Says whether a value can be written in pieces. Others may have no JSON at all, and then their field is left out. */
+/**
+ * Whether a value can be written in chunks. Any other value may have no JSON at all, in which case its field is
+ * omitted.
+ */
 function canCut(value: unknown, style: Style): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'string';
   return value instanceof Uint8Array || hasMembers(value, style);

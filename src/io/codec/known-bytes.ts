@@ -1,3 +1,11 @@
+/**
+ * A process-wide cache of the encoded bytes of heavy values, so that a value that was just decoded can be forwarded or
+ * stored without being encoded again. A *known* value is one that is in the cache.
+ *
+ * Objects are weak keys in two generations, and the older generation is dropped when the newer one is full. A program
+ * may mutate an object, so each entry has a snapshot that `packKnown` compares before it reuses the bytes. Of strings,
+ * only the newest is cached.
+ */
 import { dataDepthMax, isData } from '../../base/data.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
 import { finishNow, type Sliced } from '../../base/time/slices.js';
@@ -6,18 +14,21 @@ import { packInSlices } from './sliced-writer.js';
 import { ValueSnapshot } from './value-snapshot.js';
 import { wasWide } from './wide-objects.js';
 
-/** A value that takes less of the heap is encoded within a few milliseconds. */
+/** Heap size above which a value is heavy. A smaller value is encoded within a few milliseconds. */
 const heavyBytes = 2_097_152;
-/** The notes of one generation take about this much, most of it outside the heap. Two generations are kept. */
+/** Approximate size of the entries of one generation, most of it outside the heap. */
 const generationBytes = 33_554_432;
-/** The most parts of a message around a known value. */
+/** Maximum number of other values in a message that contains a known value. */
 const aroundPartsMax = 256;
-/** A search takes longer than encoding a small value, and a program may keep a known value for ever. So the notes end after this many searches without a use. */
+/**
+ * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, and
+ * a program may hold on to a known value forever.
+ */
 const searchesMax = 2_000_000;
 
 interface Note {
   readonly bytes: Uint8Array;
-  /** A text has none, because it cannot change. */
+  /** Detects changes to the value. Strings have no snapshot, because they are immutable. */
   readonly snapshot?: ValueSnapshot;
 }
 
@@ -29,27 +40,32 @@ interface Found {
 
 let [newer, older] = [new WeakMap<object, Note>(), new WeakMap<object, Note>()];
 let newerBytes = 0;
-/** A text cannot be a weak key. So only the newest one is known, and only while its bytes exist. */
+/**
+ * The entry of the newest heavy string. A string cannot be a weak key, so the entry is keyed by its bytes, and lasts
+ * only while they are alive.
+ */
 let newestText: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
-/** Known values that may still exist. While there is none, encoders look for none. */
+/** Number of known values that have not been garbage collected. While it is 0, encoders skip the search. */
 let liveCount = 0;
 let searchesLeft = 0;
 const collected = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
 
-/** Says whether encoding a value takes long. It reads only the first parts. */
+/** Whether encoding a value would take long. It stops traversing at the threshold. */
 export function isHeavy(value: unknown): boolean {
   return toLiveBytes(value, heavyBytes, false) > heavyBytes;
 }
 
-/** `isHeavy` for a text, and false for all other values. */
+/** `isHeavy` for a string. False for all other values. */
 export function isHeavyText(value: unknown): value is string {
   return typeof value === 'string' && value.length > heavyBytes / 2;
 }
 
 /**
- * Keeps the bytes of a heavy value that was just decoded, so that `packKnown` need not encode it again. `bytes` MUST NOT change until the work has ended,
- * and later only if `isLent`. Bytes that need the definitions of a lane are not kept.
- * If a program may have the value, `before` MUST be its snapshot from before the encoding.
+ * Caches the bytes of a heavy value that was just decoded, so that `packKnown` need not encode it again. Bytes that
+ * need the definitions of a lane are not cached.
+ *
+ * `bytes` MUST NOT change until this task has finished. They may change afterwards only if `isLent`, which makes a
+ * copy. If user code may have access to the value, `before` MUST be its snapshot from before it was encoded.
  */
 export function* rememberBytes(
   value: unknown,
@@ -58,7 +74,7 @@ export function* rememberBytes(
   before?: ValueSnapshot,
 ): Sliced<void> {
   if (!isSelfContained(bytes)) return;
-  // No pause follows, because only this turn is sure to keep the bytes of a text.
+  // Do not yield after this: the weakly held bytes of a string are only sure to survive the current turn.
   if (isHeavyText(value)) rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
@@ -81,17 +97,26 @@ function searchWhileAlive(key: object): void {
   collected.register(key, undefined);
 }
 
-/** The bytes of a value that no program has got since `rememberBytes`. */
+/**
+ * Returns the cached bytes of a value without checking for changes. User code must not have had the value since
+ * `rememberBytes`.
+ */
 export function findKnownBytes(value: unknown): Uint8Array | undefined {
   return liveCount === 0 ? undefined : findNote(value)?.bytes;
 }
 
-/** Encodes a known value, or a small message that has one in it. Returns `undefined` for all others, also if a program has changed the value. */
+/**
+ * Encodes a known value, or a small message that contains one, from the cached bytes. Returns `undefined` for anything
+ * else, or if the value has changed.
+ */
 export function packKnown(message: unknown): Uint8Array | undefined {
   return searchesLeft === 0 || liveCount === 0 ? undefined : searchAndPack(message);
 }
 
-/** A function of its own, so that V8 can inline the check before it, where nearly all values end. */
+/**
+ * The slow path of `packKnown`. It is separate so that V8 can inline the check before it, which rejects nearly all
+ * values.
+ */
 function searchAndPack(message: unknown): Uint8Array | undefined {
   if (typeof message !== 'object' && !isHeavyText(message)) return undefined;
   searchesLeft -= 1;
@@ -106,7 +131,7 @@ function searchAndPack(message: unknown): Uint8Array | undefined {
     if (value === message) return note.bytes;
     return finishNow(packInSlices(message, { value, bytes: note.bytes }))?.bytes;
   } catch {
-    // A getter has thrown. The usual encoder reports that.
+    // A getter threw. The regular encoder reports that.
     return undefined;
   }
 }
@@ -117,7 +142,10 @@ function findNote(value: unknown): Note | undefined {
   return bytes !== undefined && newestText?.byBytes.get(bytes) === value ? { bytes } : undefined;
 }
 
-/** Finds the known value in a message whose other parts are few, and only lists, plain objects and data without parts. */
+/**
+ * Finds the known value in a message. The rest of the message must be small, and consist only of arrays, plain objects
+ * and leaf values.
+ */
 class Search {
   #left = aroundPartsMax;
   #found: Found | undefined;
@@ -144,7 +172,7 @@ class Search {
       if (wasWide(value)) return false;
       for (const key in value) {
         const field = Object.getOwnPropertyDescriptor(value, key);
-        // The encoder that follows calls a getter, and this search must not use up its first result.
+        // Do not call a getter: the encoder must be the one to get its first result.
         if (field === undefined || field.get !== undefined) return false;
         if (key === '__proto__' || key.length > 1024 || !this.#visit(field.value, depth + 1)) return false;
       }

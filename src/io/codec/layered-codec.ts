@@ -4,8 +4,9 @@ import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 
 /**
- * Adds a codec that a program chose to the one that every node has. Events between two nodes that both have the chosen codec use it;
- * everything else uses the base. The first byte of a value says which codec wrote it, so nodes can get the new codec one after the other.
+ * Layers a codec that a program has chosen over the base codec, which every node has. Events between two nodes that
+ * both have the chosen codec use it, and everything else uses the base. The first byte of a value identifies its codec,
+ * so a new codec can be rolled out one node at a time.
  */
 export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
   const capability = `values:${chosen.name}`;
@@ -24,7 +25,7 @@ export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
 /** First byte of a value of the chosen codec. Values of the base begin with 0 to 3. */
 const layeredByte = 0x7f;
 
-/** The chosen codec has no definitions: each value is complete. */
+/** Encoder for the chosen codec. It has no definitions, because each value is self-contained. */
 class LayeredEncoder implements LaneEncoder {
   readonly definitionCount = 0;
   readonly needed = 0;
@@ -75,7 +76,7 @@ class LayeredDecoder implements LaneDecoder {
     return decodeIn(this.#codec, bytes.subarray(start + 1, end));
   }
 
-  /** The chosen codec cannot pause. */
+  /** Only values of the base codec are decoded in slices, because the chosen codec cannot yield. */
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
     const work = bytes[0] === layeredByte ? undefined : this.#base.decodeInSlices?.(bytes);
     return work === undefined ? this.decode(bytes, 0, bytes.length) : yield* work;

@@ -6,28 +6,31 @@ import { LeafReader } from './leaf-reader.js';
 import { isSelfContained, plainByte } from './msgpack-forms.js';
 import { looksLikeBuffer, RawReader } from './raw-values.js';
 
-/** Returns the value if the bytes have one certain layout; else `undefined`. */
+/** Returns the value if the bytes match one specific layout, and otherwise `undefined`. */
 type LayoutReader = (reader: LeafReader) => unknown;
 
 type StoredCodec = Pick<Codec, 'decode'> & Partial<Pick<LaneCodec, 'createDecoder'>>;
 
 const layoutsMax = 16;
-/** A layout is compiled after this number of values that fitted none. It doubles each time, so values without a pattern cost little. */
+/**
+ * Number of values that match no layout before the first one is compiled. The threshold doubles each time, so irregular
+ * values cost little.
+ */
 const firstMisses = 64;
 const missesMax = 0x1_0000;
 const valueBytesMax = 2048;
 const depthMax = 8;
 
 /**
- * Decodes stored values. They are plain MessagePack, because each must be readable alone. Most differ only in their numbers and texts, so a
- * reader is compiled for a layout that comes often: it compares the bytes of the keys and reads the rest. A value that is only a Buffer
- * is copied by `RawReader`. All other values go to the codec.
+ * Decodes stored values, which are plain MessagePack because each must be readable on its own. Most differ only in
+ * their numbers and strings, so a reader is compiled for each frequent layout: it compares the bytes of the keys and
+ * decodes only the leaves. A value that is just a Buffer is copied by `RawReader`. All other values go to the codec.
  */
 export class LayoutDecoder {
   readonly #codec: StoredCodec;
   readonly #reader = new LeafReader();
   readonly #raw = new RawReader();
-  /** The newest first. */
+  /** The compiled readers, newest first. */
   #layouts: readonly LayoutReader[] = [];
   #misses = 0;
   #missesNeeded: number;
@@ -39,7 +42,7 @@ export class LayoutDecoder {
 
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
-    // The reader of bytes keeps its last source in memory.
+    // `RawReader` retains its last input, so large buffers bypass it.
     const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= keptBytesMax;
     const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
     if (raw !== undefined) return raw;
@@ -57,7 +60,7 @@ export class LayoutDecoder {
     return value;
   }
 
-  /** `decode` with pauses, if the codec can make them. */
+  /** Like `decode`, but yields regularly if the codec supports that. */
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
     const work = isSelfContained(bytes) ? this.#codec.createDecoder?.().decodeInSlices?.(bytes) : undefined;
     return work === undefined ? this.#codec.decode(bytes) : yield* work;
@@ -72,11 +75,11 @@ export class LayoutDecoder {
   }
 }
 
-/** Writes the reader for the layout of one value that the codec has accepted. */
+/** Generates the `LayoutReader` for the layout of one value that the codec has accepted. */
 class LayoutCompiler {
   readonly #reader = new LeafReader();
   readonly #lines: string[] = [];
-  /** Where the bytes begin that no line compares yet. */
+  /** Offset of the first byte that no generated line covers yet. */
   #fixedAt = 0;
 
   constructor(bytes: Uint8Array) {
@@ -122,7 +125,9 @@ class LayoutCompiler {
     return isObject ? `{ ${items.join(', ')} }` : `[${items.join(', ')}]`;
   }
 
-  /** Adds a line that compares the bytes since the last leaf, four at a time. Returns their number. */
+  /**
+   * Generates a line that compares the bytes since the last leaf, four at a time. Returns the number of those bytes.
+   */
   #compare(end: number): number {
     const { view } = this.#reader;
     const length = end - this.#fixedAt;

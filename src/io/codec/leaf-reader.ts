@@ -1,10 +1,10 @@
 import { emptyBytes } from '../../base/bytes.js';
 import { bytesToText } from '../../base/text.js';
 
-/** Texts up to this length are built without a call of the decoder, which costs more than they do. */
+/** Strings up to this length are built directly, which is cheaper than calling the UTF-8 decoder. */
 const shortTextMax = 24;
 
-/** Reads the common values of MessagePack that contain no others: numbers, texts up to 255 bytes, flags and null. */
+/** Reads the common scalar values of MessagePack: numbers, strings of up to 255 bytes, booleans and null. */
 export class LeafReader {
   bytes: Uint8Array = emptyBytes;
   view: DataView = new DataView(new ArrayBuffer(0));
@@ -20,7 +20,10 @@ export class LeafReader {
     this.end = end;
   }
 
-  /** Reads the value at `at`, and sets `this.at` behind it. Returns `undefined` for every other kind of value, and for one that is cut off. */
+  /**
+   * Reads the value at `at`, and advances `this.at` past it. Returns `undefined` for any other kind of value, or a
+   * truncated one.
+   */
   leaf(at: number): unknown {
     if (at >= this.end) return undefined;
     const kind = this.view.getUint8(at);
@@ -78,15 +81,15 @@ export class LeafReader {
       if (all < 0x80) return String.fromCharCode.apply(undefined, codes);
     }
     const text = bytesToText(bytes.subarray(start, end));
-    // Decoders differ in what they make of broken UTF-8, so the general one decides.
+    // Decoders treat invalid UTF-8 differently, so leave it to the general MessagePack decoder.
     return text.includes('\u{fffd}') ? undefined : text;
   }
 }
 
-/** One list for each length, used again for every text. */
+/** Reusable arrays of character codes, one for each string length. */
 const codeLists = Array.from({ length: shortTextMax + 1 }, (_, length) => Array.from({ length }, () => 0));
 
-/** Bytes behind the first one, by that byte. */
+/** Number of fixed bytes that follow each MessagePack type byte. */
 const payloadBytes = new Uint8Array(256);
 payloadBytes.set([8, 1, 2, 4, 0, 1, 2, 4], 0xcb);
 payloadBytes[0xd9] = 1;

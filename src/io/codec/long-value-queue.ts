@@ -9,22 +9,22 @@ import { inlineByte, plainByte } from './msgpack-forms.js';
 import { looksRaw } from './raw-values.js';
 import { findCodecQueue } from './codec-queue.js';
 
-/** A shorter value is decoded in one step, by the fastest way. */
+/** Size from which a value is long. A shorter value is decoded synchronously, which is fastest. */
 const longValueBytes = 262_144;
 
-/** Gets the values of one stream. The methods MUST NOT throw. */
+/** Receives the decoded values of one stream. The methods MUST NOT throw. */
 export interface ValueReceiver {
   take(value: unknown): void;
   fail(error: ClusterError): void;
 }
 
-/** The values of one stream, in their order. */
+/** Decodes the values of one stream, and delivers them in order. */
 export interface ValueQueue {
-  /** Decodes a value now if one slice is enough and none waits before it, and else later. */
+  /** Decodes a value synchronously if the queue is empty and one slice is enough. Otherwise queues it. */
   add(payload: PayloadView): void;
-  /** Runs after the values that wait. */
+  /** Runs a callback after all queued values have been delivered. */
   after(run: () => void): void;
-  /** Drops the values that wait. */
+  /** Drops the queued values. */
   close(): void;
 }
 
@@ -33,15 +33,16 @@ export interface QueueDecoder extends Pick<Codec, 'decode'> {
   decodeInSlices(bytes: Uint8Array): Sliced<unknown>;
 }
 
-/** Says whether a value of another node is long and self-contained, as those from edges are. */
+/** Whether a value from another node is long and self-contained, as values from edges are. */
 export function isLongValue({ bytes, dataStart, dataEnd }: PayloadView): boolean {
   if (dataEnd - dataStart < longValueBytes) return false;
   return bytes[dataStart] === inlineByte || (bytes[dataStart] === plainByte && !looksRaw(bytes, dataStart, dataEnd));
 }
 
 /**
- * The same for the input of a call or request. Later ones can overtake it while it is decoded, and a program may rely on their order. So it must be in the
- * form in which a hub passes values on, or name an edge or a user.
+ * `isLongValue` for the input of a call or request. Later requests can overtake one that is decoded in slices, and a
+ * program may rely on their order. So this applies only to an input in the form in which a hub forwards values, or
+ * whose headers name an edge or a user.
  */
 export function isLongInput(payload: PayloadView, headers: Readonly<Record<string, string>> | undefined): boolean {
   if (!isLongValue(payload)) return false;
@@ -50,7 +51,7 @@ export function isLongInput(payload: PayloadView, headers: Readonly<Record<strin
   );
 }
 
-/** For values that are all self-contained. */
+/** Adapts a codec for streams whose values are all self-contained. */
 export function toQueueDecoder(codec: LaneCodec): QueueDecoder {
   return {
     decode: (bytes) => codec.decode(bytes),
@@ -61,7 +62,10 @@ export function toQueueDecoder(codec: LaneCodec): QueueDecoder {
   };
 }
 
-/** The values of a stream from another node, from its first long one on. Long ones are decoded in slices, and keep their bytes. None is refused. */
+/**
+ * The `ValueQueue` of a stream from another node, used from its first long value on. Long values are decoded in slices,
+ * and their bytes are cached by `rememberBytes`. The queue never rejects a value.
+ */
 export class LongValueQueue implements ValueQueue {
   readonly #held: HeldWorks;
   readonly #decoder: QueueDecoder;

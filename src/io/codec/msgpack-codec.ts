@@ -23,35 +23,42 @@ import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-la
 import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.js';
 import { packPlainInSlices } from './sliced-writer.js';
 
-/** How MessagePack is used. */
 export interface MsgpackOptions {
   /**
-   * Lets the codec generate code at run time, which makes repeated values smaller and faster. Set it to false where a policy forbids
-   * generated code and reports each attempt. Both kinds of nodes understand each other. @defaultValue true where Node permits it
+   * Lets the codec generate code at run time, which makes repeated values smaller and faster. Set it to false where a
+   * policy forbids generated code and reports each attempt. Nodes with different settings are compatible.
+   * @defaultValue true where Node permits it
    */
   readonly codeGeneration?: boolean;
-  /** Compiles an encoder for each shape of object that comes often; false uses msgpackr's records only. @defaultValue true */
+  /**
+   * Compiles an encoder for each frequent object shape. If false, only msgpackr's records are used.
+   * @defaultValue true
+   */
   readonly compiledShapes?: boolean;
 }
 
-/** Creates the codec that nodes use among themselves. `logger` hears of received classes that are not registered. */
+/**
+ * Creates the codec that nodes use among themselves. `logger` gets a warning for each received class that is not
+ * registered.
+ */
 export function createMsgpackCodec(options: MsgpackOptions = {}, logger?: Logger): LaneCodec {
   const isGenerating = options.codeGeneration !== false && canGenerate();
   return new MsgpackCodec(isGenerating, options.compiledShapes !== false, true, logger);
 }
 
-/** The same format. Bytes in a decoded value are views of the input, so neither may change. */
+/** Creates a MessagePack codec whose decoded byte arrays are views of the input, so neither may be modified. */
 export function createViewingCodec(): Codec {
   return new MsgpackCodec(false, false, false);
 }
 
-/** Peers with this capability read values of compiled shapes. They need no generated code for it. */
+/** Capability of peers that can read values of compiled shapes. Reading them does not require code generation. */
 export const shapesCapability = 'shapes-1';
 
 /**
- * MessagePack by msgpackr. The first byte of a value says how the rest is written: objects as maps (the usual case), objects as records
- * defined in place (when the value has a `Map` in it), records that the lane has defined, or a shape that the lane has defined. Values
- * that are not data are converted or refused first, and received bytes are checked before they are decoded.
+ * MessagePack, implemented with msgpackr. The first byte of a value selects the form of the rest: objects as maps (the
+ * common case), objects as records defined inline (when the value contains a `Map`), records that the lane has defined,
+ * or a shape that the lane has defined. Values that are not data are converted or rejected first, and received bytes
+ * are validated before they are decoded.
  */
 class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly name = 'application/msgpack';

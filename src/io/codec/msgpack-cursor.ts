@@ -11,8 +11,8 @@ const layouts = Array.from({ length: 256 }, (_, token): TokenLayout => {
 const setType = 0x73;
 
 /**
- * Finds the parts of plain MessagePack without decoding them. It leaves the checks of `MsgpackScanner` to the decoder of a part, which saves
- * time. Each method throws `invalid-value` if the bytes end too early.
+ * Navigates plain MessagePack without decoding it. To save time, it leaves the checks of `MsgpackScanner` to whoever
+ * decodes a part. Each method throws `invalid-value` if the bytes are truncated.
  */
 export class MsgpackCursor {
   readonly #bytes: Uint8Array;
@@ -23,22 +23,25 @@ export class MsgpackCursor {
     this.#offset = offset;
   }
 
-  /** Where the next value begins. */
+  /** Offset of the next value. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Passes whole values. */
+  /** Skips `count` whole values. */
   skip(count = 1): void {
     this.#pass(count, true);
   }
 
-  /** Moves to the first item of a list, and returns the number of items. Any other value is passed, and has none. */
+  /** Moves to the first item of an array, and returns the number of items. Any other value is skipped, and gives 0. */
   enterList(): number {
     return this.#enter(1);
   }
 
-  /** Passes an object, and stops before the value of each of these fields. The caller MUST pass that value. Any other value has no fields. */
+  /**
+   * Iterates over an object, and yields each of the given field names with the cursor at its value. The caller MUST
+   * consume that value. Anything other than an object is skipped.
+   */
   *findFields(names: readonly string[]): Generator<string, void> {
     for (let left = this.#enter(2); left > 0; left -= 2) {
       const start = this.#offset + 1 + this.#layout().lengthBytes;
@@ -59,7 +62,10 @@ export class MsgpackCursor {
     return layouts[this.#bytes[this.#offset] ?? layouts.length] ?? throwTruncated();
   }
 
-  /** Passes whole values, or with `isWhole` false only one token. Returns the number of keys and values that are still open. */
+  /**
+   * Advances over whole values, or over a single token if `isWhole` is false. Returns the number of keys and values
+   * that remain to be read.
+   */
   #pass(count: number, isWhole: boolean): number {
     const bytes = this.#bytes;
     let at = this.#offset;

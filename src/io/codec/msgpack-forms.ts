@@ -5,7 +5,7 @@ import type { Codec } from './api.js';
 import { malformed } from './data-codec.js';
 import type { OnUnknownClass } from './class-envelope.js';
 
-/** The self-contained forms. Lanes use them for values that fit no definition. */
+/** A codec for the self-contained forms of MessagePack. Lanes use them for values that match no definition. */
 export interface MsgpackForms extends Codec {
   readonly onUnknownClass: OnUnknownClass | undefined;
   /** `encode` for a value that was checked to be data. */
@@ -16,23 +16,23 @@ export interface MsgpackForms extends Codec {
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown;
 }
 
-/** A part of received bytes. */
+/** A range of received bytes. */
 export interface ByteRange {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** The first byte of a value: objects as maps. */
+/** Form byte (the first byte of a value) for objects written as maps. */
 export const plainByte = 0;
-/** Objects as records that are defined in place. */
+/** Form byte for objects written as records that are defined inline. */
 export const inlineByte = 1;
-/** Objects as records that the lane has defined. */
+/** Form byte for objects written as records that the lane has defined. */
 export const sharedByte = 2;
-/** A value of a shape that the lane has defined; see `shape-encoder.ts`. */
+/** Form byte for a value of a shape that the lane has defined. See `shape-encoder.ts`. */
 export const compiledByte = 3;
 
-/** Options of msgpackr for all forms: types are kept, received bytes are copied, classes have no say. */
+/** The msgpackr options of all forms: preserve types, copy received bytes, and ignore `toJSON`. */
 export const common = {
   moreTypes: true,
   copyBuffers: true,
@@ -41,7 +41,7 @@ export const common = {
   useToJSON: false,
 } as const;
 
-/** Encodes a value behind its form byte. Throws `invalid-value`. */
+/** Encodes a value, preceded by its form byte. Throws `invalid-value`. */
 export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
   try {
     const bytes: Uint8Array = packr.pack(value, RESERVE_START_SPACE + 1);
@@ -52,7 +52,7 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
   }
 }
 
-/** Like `pack`, but the next value overwrites the result, so it needs no new memory. */
+/** Like `pack`, but reuses the buffer, so the next value overwrites the result. */
 export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Array {
   const packed = packLent(packr, value, RESERVE_START_SPACE + 1);
   const bytes = packed.subarray(packed.start, packed.end);
@@ -60,31 +60,37 @@ export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Ar
   return bytes;
 }
 
-/** msgpackr keeps the memory of its longest result for all later ones, unless it gets other memory. Returns the result. */
+/**
+ * Gives msgpackr a new small buffer after a long result, because it would otherwise retain the large one. Returns
+ * `packed`.
+ */
 export function leaveLong<Bytes extends Uint8Array>(packr: Packr, packed: Bytes): Bytes {
   if (packed.length > keptBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(8192));
   return packed;
 }
 
-/** `pack` at the end of a writer. The value is copied from msgpackr's own buffer, which is used again. */
+/** Like `pack`, but appends to a writer. The value is copied from msgpackr's reusable buffer. */
 export function packInto(packr: Packr, value: unknown, form: number, writer: ByteWriter): void {
   const packed = packLent(packr, value);
   writer.u8(form);
   writeLent(packed, writer);
 }
 
-/** The same without a form byte, for a part of a value. */
+/** Like `packInto`, but without a form byte, for a part of a value. */
 export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void {
   writeLent(packLent(packr, value), writer);
 }
 
-/** Writes a long value that is encoded already. The end of its block needs some more bytes; without space for them, the writer would grow and copy it again. */
+/**
+ * Appends a long value that is already encoded. It reserves a few more bytes for the end of its block, or the writer
+ * would have to grow and copy the value again.
+ */
 export function writePacked(packed: Uint8Array, writer: ByteWriter): void {
   writer.open(packed.length + 16);
   writer.bytes(packed);
 }
 
-/** Says whether a value can be read without the definitions of a lane. */
+/** Whether a value can be read without the definitions of a lane. */
 export function isSelfContained(bytes: Uint8Array): boolean {
   return bytes[0] === plainByte || bytes[0] === inlineByte;
 }
@@ -105,7 +111,10 @@ function packLent(packr: Packr, value: unknown, mode = 0): Lent {
 /** Bytes that stay valid until the next value is packed. `start` and `end` are set when only a part of them is the value. */
 type Lent = Uint8Array & { readonly start?: number; readonly end?: number };
 
-/** msgpackr writes a Buffer as `bin` and a plain `Uint8Array` as an extension, but it reads a `bin` as the class of its input. */
+/**
+ * Views a range as a Buffer. msgpackr writes a Buffer as `bin` and a plain `Uint8Array` as an extension, but decodes a
+ * `bin` to the class of its input.
+ */
 export function toBufferRange({ bytes, start, end }: ByteRange): ByteRange {
   return { bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), start, end };
 }
@@ -117,7 +126,7 @@ export function unpack(packr: Packr, range: ByteRange): unknown {
   } catch (error) {
     throw malformed('application/msgpack', 'it cannot be read', error);
   } finally {
-    // msgpackr keeps a view of the last bytes that it has read.
+    // msgpackr retains a view of the last input, so replace a large one.
     if (range.bytes.length > keptBytesMax) packr.unpack(nilBytes);
   }
 }
