@@ -40,23 +40,37 @@ import { SlicedReader, tooManyParts } from './sliced-reader.js';
 import { wasWide } from './wide-objects.js';
 
 /**
- * Encodes values for lanes, in the first of these ways that fits: as a compiled shape, if the receivers can read shapes; as known records
- * with texts, numbers and lists in them, written by `RecordWriter`; by msgpackr, which also learns new records. Shapes and
- * records are numbered in one sequence for all lanes.
+ * The `LaneEncoder` of the built-in MessagePack codec. One instance serves all lanes to peers with the same
+ * capabilities, so each value is encoded only once.
+ *
+ * It uses the first of these encodings that fits:
+ * - a compiled shape, if the receivers can read shapes;
+ * - known records (msgpackr's numbered key lists) with strings, numbers and arrays in them, written by `RecordWriter`;
+ * - msgpackr itself, which also learns new records.
+ *
+ * Cached values, heavy strings and very wide objects are written in a self-contained form instead.
+ *
+ * The definitions of shapes and records form one append-only sequence for all lanes. After each value, `needed` is the
+ * number of definitions that a lane must have sent before it. A getter of a value may reenter the encoder, so a shared
+ * buffer is taken out of its field while it is in use.
  */
 export class SharedEncoder implements LaneEncoder {
   readonly #definitions: Uint8Array[] = [];
+  /** How often each key list has been seen, which decides when it becomes a numbered record. */
   readonly #sightings = new Map<string, number>();
   readonly #codec: MsgpackForms;
   readonly #packr: Packr;
   readonly #shapes: ShapeCache | undefined;
   readonly #records = new RecordWriter();
+  /** The buffer that short results of `encode` share. Bytes already written to it never change. */
   #block: ByteWriter | undefined;
+  /** The reusable buffer of `encodeLent`. */
   #lent: ByteWriter | undefined;
-  /** True while a value is written: one of its getters may call this encoder again. */
+  /** True while a shape or record is being written. A getter of the value may reenter this encoder. */
   #isWriting = false;
-  /** The value that was checked last has an object with very many fields. */
+  /** True if the most recently checked value contains an object with very many fields. */
   #isWide = false;
+  /** Number of msgpackr's shared records that have been added to `#definitions`. */
   #recordsLearnt = 0;
   needed = 0;
   readonly takesPacked = true;
@@ -79,7 +93,7 @@ export class SharedEncoder implements LaneEncoder {
       mapsAsObjects: false,
       // msgpackr numbers records only when this function exists.
       saveStructures: (saved) => this.#learn(saved),
-      // Only records that come again get a number. Objects that are used as maps would take all of them.
+      // Only key lists that repeat get a number. Otherwise objects that are used as maps would use up all numbers.
       shouldShareStructure: (keys) => this.#isRepeated(keys),
     });
   }
@@ -97,7 +111,7 @@ export class SharedEncoder implements LaneEncoder {
   encode(value: unknown): Uint8Array {
     const known = this.#packKnown(value);
     if (known !== undefined) return known;
-    // Short values share a block, because an array for each value takes ten times as long.
+    // Short values share a block, because allocating an array for each takes ten times as long.
     const block = this.#block ?? new ByteWriter(blockBytes);
     // A getter of the value may call this encoder again; it must not write to the same block.
     this.#block = undefined;
@@ -122,7 +136,7 @@ export class SharedEncoder implements LaneEncoder {
     const writer = this.#lent ?? new ByteWriter(blockBytes);
     this.#lent = undefined;
     writer.reset();
-    // Not `writeRaw`: its receiver shares memory among values, and the byte arrays of calls have their own.
+    // Do not use `writeRaw`: its decoder shares memory among values, but the byte arrays of calls must have their own.
     if (!this.#write(value, writer)) this.#packInto(value, writer);
     if (writer.length <= lentBytesMax && writer.buffer.length <= keptBytesMax) this.#lent = writer;
     return writer.view();
@@ -137,11 +151,11 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   /**
-   * Writes a value as a shape or as known records. Returns false, with nothing written, when neither fits, and also when a getter calls
-   * this while another value is being written: shapes and records can write only one value at a time.
+   * Writes a value as a shape or as known records. Returns false, with nothing written, if neither fits. It also does
+   * so when a getter reenters it, because those writers handle only one value at a time.
    */
   #write(value: unknown, writer: ByteWriter): boolean {
-    // Each try would list all names of a wide object.
+    // Skip wide objects, because each attempt would list all their keys.
     if (this.#isWriting || wasWide(value)) return false;
     this.#isWriting = true;
     try {
@@ -160,7 +174,10 @@ export class SharedEncoder implements LaneEncoder {
     }
   }
 
-  /** A heavy text needs no definitions. So a link encodes it only once, and its receiver can decode it in slices. */
+  /**
+   * Encodes a cached value or a heavy string in a self-contained form. A link then encodes such a string only once, and
+   * its receiver can decode it in slices.
+   */
   #packKnown(value: unknown): Uint8Array | undefined {
     const known = isHeavyText(value) ? this.#codec.encode(value) : packKnown(value);
     if (known !== undefined) this.needed = 0;
@@ -185,7 +202,9 @@ export class SharedEncoder implements LaneEncoder {
     this.#isWide = true;
   };
 
-  /** msgpackr makes an object for each field of a new record, which takes far longer than to write a map. */
+  /**
+   * Encodes a wide object as a map. For a new record, msgpackr allocates an object per field, which takes far longer.
+   */
   #packAlone(value: unknown): Uint8Array {
     const bytes = this.#codec.pack(value);
     this.needed = 0;
@@ -213,7 +232,7 @@ export class SharedEncoder implements LaneEncoder {
   }
 }
 
-/** For processes that may not generate code: each value is self-contained. */
+/** The encoder for processes that may not generate code. Each value is self-contained. */
 export class SelfContainedEncoder implements LaneEncoder {
   readonly definitionCount = 0;
   readonly needed = 0;
@@ -232,12 +251,16 @@ export class SelfContainedEncoder implements LaneEncoder {
   }
 }
 
-/** Decodes the values of one sender, from its start to its end. */
+/**
+ * The `LaneDecoder` of the built-in MessagePack codec. It holds the definitions of one sender for that sender's
+ * lifetime.
+ */
 export class SharedDecoder implements LaneDecoder {
   readonly #codec: MsgpackForms;
   readonly #isGenerating: boolean;
   readonly #scanner = new MsgpackScanner();
   readonly #structures: SharedStructures = [];
+  /** Number of fields of each defined record. */
   readonly #sizes: number[] = [];
   readonly #shapes: ShapeDecoder[] = [];
   readonly #mode: ScanMode = { records: true, shared: this.#sizes };
@@ -245,7 +268,7 @@ export class SharedDecoder implements LaneDecoder {
   readonly #raw = new RawReader();
   readonly #records: RecordReader;
   readonly #heapBytesMax: number;
-  /** What the parts of the present value may still take; `undefined` if it is too short to matter. */
+  /** Remaining heap budget of the current value. Undefined if the value is too short to exceed the limit. */
   #heapBytesLeft: number | undefined;
   readonly #packr = new Packr({
     ...common,
@@ -304,7 +327,8 @@ export class SharedDecoder implements LaneDecoder {
     const { onUnknownClass } = this.#codec;
     const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf, onUnknownClass }, bytes);
     if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
-    // A shape is small, but the values in its tail may be large. The first reading finds them, and the second one puts them in their places.
+    // A shape is small, but the values in its tail may be large. The first pass locates them, they are decoded in
+    // slices, and the second pass inserts them.
     const [inner, texts]: [ByteRange[], ByteRange[]] = [[], []];
     const noteIn = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
       ranges.push({ bytes, start, end });
@@ -375,19 +399,22 @@ export class SharedDecoder implements LaneDecoder {
   }
 }
 
-/** A list of keys in the form that msgpackr keeps. */
+/** A list of keys in msgpackr's internal form. */
 type SharedStructure = string[] & { isShared?: boolean };
 
 type SharedStructures = SharedStructure[] & { sharedLength?: number };
 
-/** Memory that short values share. It stays in memory as long as one of them does. */
+/** Size of the block that short values share. A block stays in memory as long as any of its values does. */
 const blockBytes = 8192;
 
-/** A record gets a number when it comes for this time. */
+/** How often a key list must be seen before it becomes a numbered record. */
 const sightingsNeeded = 2;
-/** Records without a number whose appearances are counted. */
+/** Maximum number of key lists whose occurrences are counted. */
 const sightingsMax = 1024;
-/** The most keys of a numbered record, and the most characters of all its keys. Larger objects carry their keys each time. */
+/**
+ * Maximum number of keys of a numbered record. `recordTextMax` limits their total length. Larger objects carry their
+ * keys each time.
+ */
 const recordKeysMax = 128;
 const recordTextMax = 4096;
 

@@ -2,28 +2,40 @@ import { dataDepthMax } from '../../base/data.js';
 import { isEnvelopeAt } from './class-envelope.js';
 
 /**
- * Checks received MessagePack before it is decoded, without building anything: all lengths fit into the bytes, nesting is bounded, every
- * type is one that data can have, and no key is `__proto__`. Records are those of msgpackr: a byte from 0x40 on names a list of keys,
- * which the lane defined before or the value defines itself (0xd4 0x72 id, keys, first values).
+ * Validates received MessagePack before msgpackr decodes it, without building any values. It checks that all lengths
+ * fit into the bytes, that nesting is bounded, that every type is valid for data, and that no key is `__proto__`.
+ * `weigh` runs the same scan to estimate the heap size of the decoded value.
+ *
+ * Records are those of msgpackr: a byte from 0x40 to 0x7f refers to a list of keys, which the lane has defined earlier
+ * or the value defines inline (0xd4 0x72 id, keys, first values).
+ *
+ * Each private step returns an error message, or `undefined` on success. The scanner is reusable: `scan` resets its
+ * state, and afterwards the public fields describe the scanned value.
  */
 export class MsgpackScanner {
-  /** The bytes of all byte arrays and extensions in the last value. Nearly all of these decode to memory outside the heap. */
+  /** Total size of all byte arrays and extensions in the last value. Nearly all of these decode to off-heap memory. */
   arrayBytes = 0;
-  /** The last value has a `bin`, which stands for a Buffer. */
+  /** Whether the last value contains a `bin`, which stands for a Buffer. */
   hasBuffer = false;
-  /** The last value has an instance of a registered class. */
+  /** Whether the last value contains an instance of a registered class. */
   hasEnvelope = false;
+  /** Number of values still expected at each nesting level, up to `#depth`. */
   readonly #open = new Int32Array(dataDepthMax + 2);
   #bytes: Uint8Array = noBytes;
   #at = 0;
   #end = 0;
   #depth = 0;
+  /** Number of fields of each record that the current value has defined inline, by record id. */
   #local: Map<number, number> | undefined;
   #mode: ScanMode = plainMode;
   #heapBytes = 0;
+  /** Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `weigh`, which turns the estimate off. */
   #heapBytesMax = noLimit;
 
-  /** Estimates the heap that the objects of a value would take, without its texts and bytes. It stops soon after `most`. A text says what else is wrong. */
+  /**
+   * Estimates the heap size of the objects of a value, excluding the contents of strings and byte arrays. It stops soon
+   * after exceeding `most`. Returns an error message if the value is malformed.
+   */
   weigh(
     { bytes, start, end }: { bytes: Uint8Array; start: number; end: number },
     mode: ScanMode,
@@ -35,7 +47,7 @@ export class MsgpackScanner {
     return fault === undefined || this.#heapBytes > most ? this.#heapBytes : fault;
   }
 
-  /** Returns what is wrong, or `undefined`. */
+  /** Returns an error message, or `undefined` if the bytes are valid. */
   scan(bytes: Uint8Array, start: number, end: number, mode: ScanMode): string | undefined {
     this.#heapBytes = 0;
     this.arrayBytes = 0;
@@ -129,7 +141,7 @@ export class MsgpackScanner {
     return count === 0 || fault !== undefined ? fault : this.#object(count);
   }
 
-  /** Checks keys and values in turn; each value by a nested walk. */
+  /** Checks the keys and values of a plain map. Each value is checked by a nested walk. */
   #object(count: number): string | undefined {
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     const outer = this.#depth;
@@ -193,7 +205,7 @@ export class MsgpackScanner {
     return extensionFault(type, length) ?? this.#skip(length);
   }
 
-  /** Checks a record that is defined in place: an id, the keys, and the values of its first use. */
+  /** Checks an inline record definition: its id, its keys, and the values of its first use. */
   #define(): string | undefined {
     const id = (this.#bytes[this.#at++] ?? 0) & 0x3f;
     if (!this.#mode.records) return 'records are not allowed here';
@@ -212,7 +224,7 @@ export class MsgpackScanner {
   }
 }
 
-/** What the bytes may contain. */
+/** The encodings that the scanned bytes may use. */
 export interface ScanMode {
   /** True: objects are records and maps are `Map`s. False: maps are objects. */
   readonly records: boolean;
@@ -220,23 +232,29 @@ export interface ScanMode {
   readonly shared: readonly number[] | undefined;
 }
 
-/** Objects as maps only. */
+/** Mode in which objects are maps and records are not allowed. */
 export const plainMode: ScanMode = { records: false, shared: undefined };
 
-/** Records defined in place. */
+/** Mode in which records may be defined inline. */
 export const inlineMode: ScanMode = { records: true, shared: undefined };
 
-/** Records that a lane may define. One byte names 64: half for the lane, half for definitions in place. */
+/**
+ * Maximum number of records that a lane may define. One byte can refer to 64 records: half belong to the lane, and half
+ * to inline definitions.
+ */
 export const sharedRecordsMax = 32;
 
-/** No byte of a value is estimated at more bytes of the heap. */
+/** Upper bound of the estimated heap bytes per encoded byte. */
 export const heapPerByteMax = 320;
 
 const noLimit = -1;
-/** Rough bytes of the heap. A field of a very large object costs as much as a Map, a date or a typed array. */
+/**
+ * Approximate heap cost of each kind of value, in bytes. A field of a very large object costs as much as a Map, a date
+ * or a typed array.
+ */
 export const heapCosts = { itemCost: 16, textCost: 24, fieldCost: 48, objectCost: 56, builtInCost: 200 } as const;
 const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
-/** An object with more fields is very large. */
+/** An object with more fields than this counts as very large in `heapCosts`. */
 export const fastFieldsMax = 128;
 const truncated = 'it ends too early';
 const bigintBytesMax = 1024;
@@ -246,12 +264,15 @@ const protoKey = [0x5f, 0x5f, 0x70, 0x72, 0x6f, 0x74, 0x6f, 0x5f, 0x5f];
 /** Bytes after the token: float32, float64, unsigned 8 to 64, signed 8 to 64. */
 const numberBytes = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8];
 
-/** Allowed are undefined (0), dates (0xff), typed arrays (0x74) and bigints (0x42). */
+/**
+ * Checks the type and length of an extension. Only undefined (0), dates (0xff), typed arrays (0x74) and bigints (0x42)
+ * are allowed.
+ */
 function extensionFault(type: number, length: number): string | undefined {
   if (type === 0xff || (type === 0 && length === 1)) return undefined;
   if (type === 0x74) return length === 0 ? truncated : undefined;
   if (type !== 0x42) return `extension ${type} is not data`;
-  // The time to read a bigint grows faster than its length.
+  // Limit the length, because the time to read a bigint grows faster than linearly.
   return length === 0 || length > bigintBytesMax ? 'a bigint of a wrong length' : undefined;
 }
 
@@ -263,14 +284,17 @@ function isProtoKey(bytes: Uint8Array, start: number): boolean {
 /** What follows a token of the plain form: a length field, fixed bytes, and then bytes or values for each unit of the length. */
 export interface TokenLayout {
   readonly lengthBytes: number;
-  /** The length, if the token itself has it. */
+  /** The length, if the token itself encodes it. */
   readonly length: number;
   readonly fixedBytes: number;
   /** 1 for a list and 2 for a map. With 0 the length counts bytes. */
   readonly valuesPerUnit: number;
 }
 
-/** The sizes that the scanner goes by, for code that passes values without checking them. */
+/**
+ * Returns the layout of a token, with the same sizes as the scanner uses, for code that skips values without validating
+ * them.
+ */
 export function tokenToLayout(token: number): TokenLayout {
   const bare = { lengthBytes: 0, length: 0, fixedBytes: 0, valuesPerUnit: 0 };
   if (token < 0x80 || token >= 0xe0) return bare;

@@ -45,7 +45,10 @@ class PlainMsgpackCodec implements Codec {
   }
 }
 
-/** A number where it is exact, as for times in milliseconds, and a bigint above 2^53. The type declarations lack the word `auto`. */
+/**
+ * Decodes a 64-bit integer as a number where that is exact, as for times in milliseconds, and as a bigint above 2^53.
+ * msgpackr's type declarations are missing `auto`.
+ */
 const int64: object = { int64AsType: 'auto' };
 
 const options: ConstructorParameters<typeof Packr>[0] = {
@@ -61,8 +64,8 @@ const options: ConstructorParameters<typeof Packr>[0] = {
 };
 
 /**
- * msgpackr writes integers beyond 32 bits as floats, which a typed reader refuses where it expects an integer, but bigints as
- * integers. So such numbers become bigints. Returns the value itself when there are none.
+ * Converts integers beyond 32 bits to bigints. msgpackr writes such numbers as floats, which a typed reader rejects
+ * where it expects an integer, but writes bigints as integers. Returns the value itself if it has none.
  */
 function toIntegers(value: unknown): unknown {
   if (typeof value === 'number') return isLongInteger(value) ? BigInt(value) : value;
@@ -80,7 +83,7 @@ function toIntegers(value: unknown): unknown {
   return entries === undefined ? value : Object.fromEntries(entries as [string, unknown][]);
 }
 
-/** `undefined` when nothing changes. */
+/** Applies `toIntegers` to each item. Returns `undefined` if nothing changes. */
 function toIntegerItems(items: readonly unknown[]): unknown[] | undefined {
   let changed: unknown[] | undefined;
   for (const [index, item] of items.entries()) {

@@ -3,17 +3,21 @@ import { gcTrigger } from './gc-trigger.js';
 import { plainByte } from './msgpack-forms.js';
 
 /**
- * Says whether a value is nothing but bytes. Such values are written and read here, without msgpackr, which saves a copy on each side. The
- * form is that of msgpackr, which every decoder reads: `bin` for a Buffer, and an extension for a plain `Uint8Array`.
+ * Whether a value is just a byte array. Such values are written and read here without msgpackr, which saves a copy on
+ * each side. The format is still msgpackr's, so every decoder reads it: `bin` for a Buffer, and an extension for a
+ * plain `Uint8Array`.
  */
 export function isRaw(value: unknown): value is Uint8Array {
   if (!(value instanceof Uint8Array)) return false;
-  // A subclass may have more than its bytes; the general path decides.
+  // A subclass may have more state than its bytes, so leave it to the general path.
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === bytesPrototype || prototype === bufferPrototype;
 }
 
-/** Writes bytes as a value: form byte, length, the type unless it is a Buffer, the bytes. */
+/**
+ * Writes a byte array as a value: the form byte, the token and length, the extension type unless it is a Buffer, and
+ * the bytes.
+ */
 export function writeRaw(value: Uint8Array, writer: ByteWriter): void {
   const isBuffer = value instanceof Buffer;
   const token = isBuffer ? bin8 : ext8;
@@ -33,13 +37,13 @@ export function writeRaw(value: Uint8Array, writer: ByteWriter): void {
   writer.bytes(value);
 }
 
-/** Says whether a received value of the plain form begins like a Buffer. */
+/** Whether a received value in the plain form begins like a Buffer. */
 export function looksLikeBuffer(bytes: Uint8Array, start: number, end: number): boolean {
   const token = end - start < 3 ? 0 : (bytes[start + 1] ?? 0);
   return token >= bin8 && token < ext8;
 }
 
-/** The same for a Buffer or a plain `Uint8Array`. */
+/** Whether a received value in the plain form begins like a Buffer or a plain `Uint8Array`. */
 export function looksRaw(bytes: Uint8Array, start: number, end: number): boolean {
   const token = bytes[start + 1] ?? 0;
   if (token < ext8 || token > ext32) return looksLikeBuffer(bytes, start, end);
@@ -48,15 +52,16 @@ export function looksRaw(bytes: Uint8Array, start: number, end: number): boolean
 }
 
 /**
- * Copies received values that are bytes. Copies of up to some KiB share a block of memory, because a `Uint8Array` of its own takes ten
- * times as long to make and to collect. A program that keeps one value therefore keeps its block in memory, and one that transfers
- * its buffer to another thread takes the neighbours' bytes along; `BusEvent.value` says so to users.
+ * Decodes received values that are just bytes, by copying them. Copies of up to a few KiB share a block of memory,
+ * because a separate `Uint8Array` takes ten times as long to allocate and collect. A program that retains one value
+ * therefore retains its whole block, and one that transfers its buffer to another thread also transfers the
+ * neighbouring values. `BusEvent.value` documents this for users.
  */
 export class RawReader {
   readonly #small = new Blocks(smallBlockBytes);
   readonly #large = new Blocks(largeBlockBytes);
 
-  /** Reads a value that `looksRaw` accepted; `undefined` when the length in it is wrong. */
+  /** Reads a value that `looksRaw` has accepted. Returns `undefined` if its length field is wrong. */
   read(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     const token = bytes[start + 1] ?? 0;
     const isBuffer = token < ext8;
@@ -77,13 +82,13 @@ export class RawReader {
   }
 }
 
-/** Blocks of memory that several copies share. */
+/** A bump allocator that places several copies in one block of memory. */
 class Blocks {
   readonly #blockBytes: number;
   #block = new Uint8Array(0);
   #memory: ArrayBufferLike = this.#block.buffer;
   #used = 0;
-  /** The source of the last copy and its memory: reading `.buffer` takes 29 ns. */
+  /** The source of the last copy. Its buffer is cached in `#sourceMemory`, because reading `.buffer` takes 29 ns. */
   #source: Uint8Array = this.#block;
   #sourceMemory: ArrayBufferLike = this.#memory;
 
@@ -111,7 +116,10 @@ class Blocks {
 const bin8 = 0xc4;
 const ext8 = 0xc7;
 const ext32 = 0xc9;
-/** The extension for typed arrays, and its first byte, which names `Uint8Array` and counts in the length. */
+/**
+ * The extension type of typed arrays (0x74), and the first payload byte (0x01), which means `Uint8Array` and counts
+ * towards the length.
+ */
 const plainBytesType = 0x74_01;
 
 const bytesPrototype = Uint8Array.prototype;
@@ -119,5 +127,5 @@ const bufferPrototype = Buffer.prototype;
 
 const smallBlockBytes = 8192;
 const largeBlockBytes = 16_384;
-/** A block has space for at least this number of copies. */
+/** Minimum number of copies that fit into one block. */
 const sharesMin = 4;

@@ -3,9 +3,9 @@ import { generate } from './generate.js';
 import { FastPathGate } from './fast-path-gate.js';
 
 /**
- * Reads values in which all objects are records that the lane has defined. It checks and builds in one walk, while the general path needs
- * a walk of `MsgpackScanner` first. It gives up on everything that is rare, malformed bytes among them; the general path
- * then reads the value or says what is wrong with it.
+ * Fast path for decoding values in which all objects are records that the lane has defined. It validates and builds in
+ * one pass, while the general path first needs a pass of `MsgpackScanner`. It bails out on anything uncommon, including
+ * malformed bytes. The general path then decodes the value or reports the error.
  */
 export class RecordReader {
   readonly #isGenerating: boolean;
@@ -18,10 +18,13 @@ export class RecordReader {
   #depth = 0;
   #isFailed = false;
   readonly #gate = new FastPathGate(failuresMax);
-  /** All bytes of a short value as one text. Cutting a part out of it takes a tenth of the time of making a new text. */
+  /**
+   * All bytes of a short value as one Latin-1 string, created on first use. Slicing it is ten times faster than
+   * creating a new string.
+   */
   #run = '';
 
-  /** `isGenerating`: code may be generated at run time. */
+  /** `isGenerating` allows code generation at run time. */
   constructor(isGenerating: boolean) {
     this.#isGenerating = isGenerating;
   }
@@ -47,7 +50,7 @@ export class RecordReader {
     return value;
   }
 
-  /** Lets go of the bytes of the last value. */
+  /** Drops the reference to the bytes of the last value. */
   release(): void {
     this.#look(noBytes);
   }
@@ -132,7 +135,7 @@ export class RecordReader {
     let bits = 0;
     for (let at = start; at < end; at += 1) bits |= this.#bytes[at] ?? 0;
     if (bits > 0x7f) return utf8Slice.call(this.#bytes, start, end);
-    // A text that is cut out keeps the whole run in memory, so a run must be short.
+    // A sliced string keeps the whole run in memory, so only short values use one.
     if (this.#end - this.#start > runBytesMax) return latin1Slice.call(this.#bytes, start, end);
     if (this.#run === '') this.#run = latin1Slice.call(this.#bytes, this.#start, this.#end);
     return this.#run.slice(start - this.#start, end - this.#start);
@@ -158,7 +161,7 @@ export class RecordReader {
     return object;
   }
 
-  /** The array grows with the items that are there, so a false count cannot make it large. */
+  /** Reads an array. It grows with the items actually read, so a forged count cannot make it large. */
   #array(length: number): unknown {
     if (length > this.#end - this.#at || this.#depth >= dataDepthMax) return this.#fail();
     this.#depth += 1;
@@ -168,7 +171,7 @@ export class RecordReader {
     return items;
   }
 
-  /** Skips bytes, if they are there. */
+  /** Advances by `length` bytes. If fewer remain, it fails the read and returns false. */
   #has(length: number): boolean {
     if (length > this.#end - this.#at) {
       this.#fail();
@@ -194,19 +197,22 @@ interface ReadRecord {
   sightings: number;
 }
 
-/** Code is generated for a record when it comes for this time. */
+/** How often a record must be seen before code is generated for it. */
 const sightingsNeeded = 8;
 
-/** Failures in a row before the fast path is tried only now and then. */
+/** Number of consecutive failures after which the fast path is only tried occasionally. */
 const failuresMax = 64;
 
-/** Values up to this length are read as one run of text. */
+/** Maximum size of a value whose strings are sliced from `#run`. */
 const runBytesMax = 512;
 
 const noBytes = new Uint8Array(0);
 const { latin1Slice, utf8Slice } = Buffer.prototype;
 
-/** Generates an object literal: JavaScript evaluates its parts in the order of the keys. */
+/**
+ * Generates a function that builds a record as an object literal. JavaScript evaluates the properties in order, so they
+ * are read in the order of the keys.
+ */
 function generateMaker(keys: readonly string[]): ReadRecord['make'] {
   const parts = keys.map((key) => `${JSON.stringify(key)}: r.next()`);
   try {

@@ -5,11 +5,13 @@ import { sharedByte } from './msgpack-forms.js';
 import { FastPathGate } from './fast-path-gate.js';
 
 /**
- * Writes values in which all objects are records that the lane has defined, with the same bytes as msgpackr. It checks and writes in one
- * walk, while the general path first checks that the value is data, then finds each record key by key, and then copies the
- * result. It gives up on everything that is rare, values that are not data among them; the general path handles those.
+ * Fast path for encoding values in which all objects are records that the lane has defined, in msgpackr's format. It
+ * validates and writes in one pass, while the general path first checks that the value is data, then looks up each
+ * record key by key, and then copies the result. It bails out on anything uncommon, including values that are not data,
+ * and the general path handles those.
  *
- * The record of an object is guessed: it is the one that the previous value had in the same place. After a wrong guess all are searched.
+ * The record of an object is predicted to be the one that the previous value had at the same position. After a
+ * misprediction, all records are searched.
  */
 export class RecordWriter {
   readonly #records: KnownRecord[] = [];
@@ -27,8 +29,8 @@ export class RecordWriter {
   }
 
   /**
-   * Writes a value behind its form byte at the end of `writer`. Returns false, with nothing written, when the value needs the general path.
-   * MUST NOT be called from a getter of a value that is being written.
+   * Appends a value, preceded by its form byte, to `writer`. Returns false, with nothing written, if the value needs
+   * the general path. MUST NOT be called from a getter of a value that is being written.
    */
   write(value: unknown, writer: ByteWriter): boolean {
     if (this.#records.length === 0 || !this.#gate.isWorthTrying()) return false;
@@ -151,7 +153,10 @@ export class RecordWriter {
     this.#at = start + length;
   }
 
-  /** The length field is as wide as the longest result needs: readers accept every width. */
+  /**
+   * Writes a long or non-ASCII string. The length field is sized for the worst case, which is valid because readers
+   * accept any width.
+   */
   #longText(text: string): void {
     const textMax = text.length * 3;
     const headBytes = textMax < 0x100 ? 2 : textMax < 0x1_0000 ? 3 : 5;
@@ -170,7 +175,10 @@ export class RecordWriter {
     this.#at = at + headBytes + length;
   }
 
-  /** Returns the bytes of the text. Most texts take a third of the most, so the writer grows only for a text that needs it. */
+  /**
+   * Writes a string as UTF-8, and returns its size. Most strings need only a third of the worst case, so it first tries
+   * the available space before it grows the writer.
+   */
   #putText(text: string, headBytes: number): number {
     const start = this.#at + headBytes;
     if (this.#bytes.length - start >= text.length + characterBytesMax) {
@@ -191,7 +199,8 @@ export class RecordWriter {
     if (guess !== undefined && !place.isMixed) {
       const fit = this.#fields(fields, guess, depth);
       if (fit !== 'other') return fit === 'whole';
-      // From now on keys are compared before anything is written. Otherwise nested objects would be written many times.
+      // From now on, compare the keys at this position before writing. Otherwise mispredictions would rewrite nested
+      // objects many times.
       place.isMixed = true;
     }
     const record = guess !== undefined && hasKeys(value, guess.keys) ? guess : findRecord(this.#records, value);
@@ -199,7 +208,10 @@ export class RecordWriter {
     return record !== undefined && this.#fields(fields, record, depth) === 'whole';
   }
 
-  /** `other`: the object has other keys and nothing is written. `no`: the value needs the general path. */
+  /**
+   * Writes an object as the given record. Returns `whole` on success, `other` if the object has different keys (nothing
+   * is written), and `no` if the value needs the general path.
+   */
   #fields(value: Fields, { token, keys, places }: KnownRecord, depth: number): 'whole' | 'other' | 'no' {
     const start = this.#at;
     this.#bytes[start] = token;
@@ -242,25 +254,25 @@ interface KnownRecord {
   readonly places: readonly Place[];
 }
 
-/** A place in a value: a key of a record, or the items of an array under it. */
+/** The prediction state of one position in a value: a key of a record, or the items of an array under that key. */
 interface Place {
-  /** The record of the last object in this place. */
+  /** The record of the last object at this position. */
   record: KnownRecord | undefined;
-  /** Objects with other records were in this place too. */
+  /** True once objects with different records have appeared at this position. */
   isMixed: boolean;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** First byte of an object with the lane's first record. Smaller bytes are numbers. */
+/** Token of the lane's first record. Smaller tokens are numbers. */
 const firstRecordToken = 0x40;
-/** The longest text whose length fits into its first byte. */
+/** Maximum length of a string whose length fits into its token. */
 const shortTextMax = 31;
-/** The most bytes of a number or a short text. */
+/** Maximum encoded size of a number or a short string. */
 const smallValueBytes = 40;
 const characterBytesMax = 4;
 const arrayItemsMax = 0xffff;
-/** Failures in a row before the fast path is tried only now and then. */
+/** Number of consecutive failures after which the fast path is only tried occasionally. */
 const failuresMax = 64;
 
 function findRecord(records: readonly KnownRecord[], value: object): KnownRecord | undefined {

@@ -64,7 +64,7 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
 function checkClass(name: string, type: unknown): void {
   const prototype: unknown = typeof type === 'function' ? type.prototype : undefined;
   if (typeof prototype !== 'object') throw optionError(`class ${name}`, 'give a class', type);
-  // The fast paths take such instances for their built-in class, and would ignore the registration.
+  // The fast paths treat such instances as their built-in class, and would ignore the registration.
   const sample: unknown = Object.create(prototype);
   if ([Array, Map, Set].some((builtIn) => sample instanceof builtIn) || isData(sample, 0)) {
     const text = `class ${name} cannot be registered: arrays, maps, sets, dates and bytes always travel as the built-in type`;
@@ -79,12 +79,14 @@ function withPrototype(data: unknown, prototype: object): unknown {
   return Object.setPrototypeOf(data, prototype);
 }
 
-/** The registration of the class of a value. */
+/** Returns the registration of a value's class, if there is one. */
 export function findClassOf(value: unknown): RegisteredClass | undefined {
   return typeof value === 'object' && value !== null ? byPrototype.get(Object.getPrototypeOf(value)) : undefined;
 }
 
-/** A `Replacer` for what a process gets that has registered no class. */
+/**
+ * A `Replacer` that converts an instance to the plain data that a process without its class registration would receive.
+ */
 export function encodeInstance(value: object): unknown {
   const registered = findClassOf(value);
   if (registered === undefined) return instanceToData(value);
@@ -92,7 +94,10 @@ export function encodeInstance(value: object): unknown {
   return data === value ? notData : data;
 }
 
-/** Returns `data` itself if the class is not registered. Throws `invalid-value`. */
+/**
+ * Creates an instance of a registered class from its data. Returns `data` itself if the class is not registered. Throws
+ * `invalid-value`.
+ */
 export function decodeInstance(name: string, data: unknown, onUnknown?: (name: string) => void): unknown {
   const registered = byName.get(name);
   if (registered === undefined) {

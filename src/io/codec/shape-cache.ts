@@ -11,27 +11,32 @@ import {
 import { generateWriter, encodedBytesMax, type ShapeWriter, TailWriter } from './shape-encoder.js';
 import { FastPathGate } from './fast-path-gate.js';
 
-/** What a `ShapeCache` needs from its encoder. */
+/** The encoder that owns a `ShapeCache`. */
 export interface ShapeCacheHost {
   /** Adds a definition, which every lane will carry. Returns the number of definitions. */
   define(bytes: Uint8Array): number;
-  /** False for a value that must be converted or refused, which no shape can write. */
+  /** False for a value that must be converted or rejected, which no shape can write. */
   isData(value: unknown): boolean;
   /** Encodes a value that was checked to be data, in a self-contained form. */
   pack(value: unknown): Uint8Array;
 }
 
 /**
- * The numbered shapes of this node. Each has a compiled writer. A value is tried with the writer of the value before, then with the writers
- * whose first key it has. If none accepts it, its shape is worked out: a shape that comes again gets a number and a writer, and a known
- * shape whose fields turn out to have other types gets a wider writer under a new number. When all numbers are used, other values
+ * The numbered shapes of this node, each with a compiled writer.
+ *
+ * A value is first tried with the writer of the previous value, and then with the writers that have the same first key.
+ * If none accepts it, its shape is computed. A shape that repeats gets a number and a writer. A known shape whose
+ * fields turn out to have other types gets a wider writer under a new number. Once all numbers are used, other values
  * are encoded without shapes.
  */
 export class ShapeCache {
   readonly #host: ShapeCacheHost;
   readonly #tail: TailWriter;
+  /** Shapes that have no number yet, by signature. */
   readonly #sightings = new Map<string, Sighting>();
+  /** The widest numbered shape of each signature. */
   readonly #shapes = new Map<string, KnownShape>();
+  /** The numbered shapes for each first key, with recently used ones first. */
   readonly #byFirstKey = new Map<string, KnownShape[]>();
   #last: KnownShape | undefined;
   #count = 0;
@@ -112,7 +117,7 @@ export class ShapeCache {
 
   #widen(known: KnownShape, seen: ObjectShape, signature: string): KnownShape | undefined {
     const shape = joinShapes(known.shape, seen);
-    // The same shape: its writer was not among those that were tried.
+    // If the shape is unchanged, its writer fits and was just not among those tried.
     return shape === known.shape ? known : this.#define(shape, signature);
   }
 
@@ -145,7 +150,7 @@ export class ShapeCache {
 interface KnownShape {
   readonly shape: ObjectShape;
   readonly write: ShapeWriter;
-  /** The most bytes that the writer stores itself. */
+  /** Maximum number of bytes that the writer stores directly, without the tail. */
   readonly bytesMax: number;
   readonly definitions: number;
 }
@@ -155,13 +160,13 @@ interface Sighting {
   count: number;
 }
 
-/** A shape gets a number when it comes for this time. By then most of its fields have shown their types. */
+/** How often a shape must be seen before it gets a number. By then most of its fields have shown their types. */
 const sightingsNeeded = 4;
-/** Shapes without a number whose appearances are counted. */
+/** Maximum number of unnumbered shapes whose occurrences are counted. */
 const sightingsMax = 256;
-/** Writers that are tried before the shape of a value is worked out. */
+/** Maximum number of writers that are tried before the shape of a value is computed. */
 const triesMax = 8;
-/** Values without a shape in a row before shapes are worked out only now and then. */
+/** Number of consecutive values without a shape after which shapes are only computed occasionally. */
 const failuresMax = 1024;
 
 const noShapes: KnownShape[] = [];

@@ -6,8 +6,8 @@ import { anyTag } from './shape-encoder.js';
 export type ShapeReader = (bytes: Uint8Array, start: number, end: number, tail: TailReader) => unknown;
 
 /**
- * Reads values of one shape: by a loop at first, and by generated code once the shape has come often enough. Where code may not be
- * generated, the loop reads all of them. Both give the same results.
+ * Decodes values of one shape: with an interpreting loop at first, and with generated code once the shape has been seen
+ * often enough. Where code generation is forbidden, the loop decodes all values. Both give the same results.
  */
 export class ShapeDecoder {
   readonly #shape: ObjectShape;
@@ -15,7 +15,7 @@ export class ShapeDecoder {
   #generateAfter: number;
   #read: ShapeReader | undefined;
 
-  /** `isGenerating`: code may be generated at run time. */
+  /** `isGenerating` allows code generation at run time. */
   constructor(shape: ObjectShape, isGenerating: boolean) {
     this.#shape = shape;
     this.#layout = layoutOf(shape);
@@ -45,7 +45,10 @@ type ReadPart<Value> = (bytes: Uint8Array, start: number, end: number) => Value;
 
 const readUtf8: ReadPart<string> = (bytes, start, end) => utf8Slice.call(bytes, start, end);
 
-/** Reads the tail of a value and never beyond it. `isDone` says whether the tail was complete and nothing is left. */
+/**
+ * Reads the tail of a shape value (see `shape-encoder.ts`) with bounds checks. `isDone` is true if the tail was valid
+ * and has been read completely.
+ */
 export class TailReader {
   readonly #unpack: ReadPart<unknown>;
   readonly #toText: ReadPart<string>;
@@ -62,19 +65,22 @@ export class TailReader {
     this.#toText = toText;
   }
 
-  /** For reading numbers from the current bytes. */
+  /** A view of the current bytes, for reading numbers. */
   get view(): DataView {
     return this.#view;
   }
 
-  /** Sets the bytes that hold the next value. Many values lie in the same bytes, and a new view takes longer than reading a value. */
+  /**
+   * Sets the buffer that holds the next value. Its view is cached, because many values share a buffer, and creating a
+   * view takes longer than reading a value.
+   */
   look(bytes: Uint8Array): void {
     if (bytes === this.#viewed) return;
     this.#viewed = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** Lets go of the bytes of the last value. */
+  /** Drops the reference to the bytes of the last value. */
   release(): void {
     this.look(noBytes);
     this.begin(noBytes, 0, 0);
@@ -120,7 +126,7 @@ export class TailReader {
     return start < 0 ? undefined : this.#unpack(bytes, start, end);
   }
 
-  /** Reads a length and skips as many bytes. Returns the start of them, or -1. */
+  /** Reads a varint length and skips that many bytes. Returns their start offset, or -1 on failure. */
   #block(): number {
     let length = 0;
     for (let shift = 0; shift < 28 && this.#at < this.#end; shift += 7) {
@@ -142,7 +148,7 @@ export class TailReader {
   }
 }
 
-/** Generates the reader of a shape that was checked before. Throws where code cannot be generated. */
+/** Generates the reader of a validated shape. Throws where code generation is forbidden. */
 export function generateReader(shape: ObjectShape): ShapeReader {
   const { leaves, fixedBytes } = layoutOf(shape);
   const texts = leaves.filter(({ kind }) => kind === 'text');
@@ -165,7 +171,10 @@ export function generateReader(shape: ObjectShape): ShapeReader {
   return generate<ShapeReader>(text, { latin1Slice });
 }
 
-/** A reader is generated when a shape comes for this time. It takes as long as reading a hundred values by the loop. */
+/**
+ * How often a shape must be seen before its reader is generated. Generating it takes as long as reading a hundred
+ * values with the loop.
+ */
 const sightingsNeeded = 8;
 
 const noBytes = new Uint8Array(0);
@@ -177,7 +186,10 @@ interface Cursor {
   text?: number;
 }
 
-/** Generates an object literal. JavaScript evaluates its parts in order, as the tail needs. `__proto__` was refused before. */
+/**
+ * Generates an object literal. JavaScript evaluates its properties in order, which the tail requires. The key
+ * `__proto__` was rejected earlier.
+ */
 function literalOf(node: ShapeNode, cursor: Cursor): string {
   if (typeof node === 'object') {
     const parts = node.keys.map(

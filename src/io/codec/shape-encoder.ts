@@ -5,17 +5,17 @@ import { generate } from './generate.js';
 import { layoutOf, type LeafKind, type ObjectShape, runTextMax, tailText } from './shape.js';
 
 /**
- * Writes a value of one shape at `at`. Returns the end, or -1 when the value does not fit. A value of a shape is
+ * Writes a value of one shape at `at`. Returns the end offset, or -1 if the value does not fit the shape.
  *
- *     form u8 = 3, shape u8, columns, run, tail
+ * The encoding is `form u8 = 3, shape u8, columns, run, tail`:
+ * - The columns have a fixed-size part for each leaf, in order. `int` takes 4 bytes and `float` 8, both big-endian.
+ *   `flag` takes one byte, 0 or 1. `text` takes one byte: its length in the run, or 255 if the string is in the tail.
+ *   `any` takes none.
+ * - The run holds the short Latin-1 strings, at one byte per character. A reader decodes it in one call and slices it.
+ * - The tail holds the other strings (varint length, UTF-8) and the `any` leaves (see `anyTag`), in order.
  *
- * The columns have a fixed part for each leaf in order: 4 bytes for `int`, 8 for `float`, big-endian; one byte for `flag`, 0 or 1; one
- * byte for `text`: its length in the run, or 255 when the text is in the tail; none for `any`. The run holds the short Latin-1 texts,
- * one byte for each character; a reader decodes it at once and cuts it. The tail holds the other texts (varint length,
- * UTF-8) and the `any` leaves (see `anyTag`) in order.
- *
- * The generated code checks the keys, their order and number, and the type of every leaf. Keys are in the code as JSON strings only,
- * and only keys of this node's own values.
+ * The generated code checks the keys, their order and number, and the type of every leaf. Keys appear in the code only
+ * as JSON strings, and come only from this node's own values.
  */
 export type ShapeWriter = (value: unknown, bytes: Uint8Array, at: number, tail: TailWriter) => number;
 
@@ -35,13 +35,13 @@ export function generateWriter(shape: ObjectShape, number: number): ShapeWriter 
   });
 }
 
-/** The most bytes that the writer of a shape stores itself, without the tail. */
+/** Maximum number of bytes that the writer of a shape stores directly, without the tail. */
 export function encodedBytesMax(shape: ObjectShape): number {
   const { leaves, fixedBytes } = layoutOf(shape);
   return fixedBytes + leaves.filter(({ kind }) => kind === 'text').length * runTextMax;
 }
 
-/** The byte before an `any` leaf: its type. */
+/** The type tags that precede an `any` leaf. */
 export const anyTag = {
   null: 0,
   undefined: 1,
@@ -57,7 +57,9 @@ export const anyTag = {
 
 const tailBytes = 256;
 
-/** Writes what does not fit into columns and run: texts and values of any length. */
+/**
+ * Writes the tail of a shape value: the strings and values of any length that do not fit into the columns and the run.
+ */
 export class TailWriter {
   #bytes = new ByteWriter(tailBytes);
   readonly #number = new DataView(new ArrayBuffer(8));
@@ -66,7 +68,7 @@ export class TailWriter {
   #viewed: Uint8Array | undefined;
   #view: DataView = this.#number;
 
-  /** `pack` encodes a value that was checked to be data, in a self-contained form. Its result is copied at once. */
+  /** `pack` encodes a value that was checked to be data, in a self-contained form. Its result is copied immediately. */
   constructor(pack: (value: unknown) => Uint8Array) {
     this.#pack = pack;
   }
@@ -75,7 +77,7 @@ export class TailWriter {
     return this.#bytes.length;
   }
 
-  /** For writing numbers into the columns. */
+  /** A view of the output bytes, for writing numbers into the columns. */
   get view(): DataView {
     return this.#view;
   }
@@ -88,7 +90,7 @@ export class TailWriter {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** Lets go of the memory of a long value. */
+  /** Releases the buffers of a long value. */
   end(): void {
     if (this.#bytes.buffer.length > keptBytesMax) this.#bytes = new ByteWriter(tailBytes);
     if ((this.#viewed?.length ?? 0) > keptBytesMax) this.begin(emptyBytes);
@@ -103,7 +105,7 @@ export class TailWriter {
     this.#bytes.text(value);
   }
 
-  /** Writes an `any` leaf with `depth` objects around it. Returns false when it is not data or is nested too deeply. */
+  /** Writes an `any` leaf at nesting level `depth`. Returns false if it is not data, or is nested too deeply. */
   any(value: unknown, depth: number): boolean {
     if (value === null || value === undefined) this.#bytes.u8(value === null ? anyTag.null : anyTag.undefined);
     else if (typeof value === 'boolean') this.#bytes.u8(value ? anyTag.true : anyTag.false);
@@ -176,11 +178,14 @@ class WriterSource {
   }
 }
 
-/** V8 compiles the property to a check of the hidden class. The call leaves compiled code and takes a sixth of the time of a device event. */
+/**
+ * Reads the prototype through `__proto__`, which V8 compiles to a check of the hidden class. Calling
+ * `Object.getPrototypeOf` leaves compiled code, and takes a sixth of the time of a device event.
+ */
 const protoProperty = (name: string): string => `${name}.__proto__`;
 const prototypeCall = (name: string): string => `prototypeOf(${name})`;
 
-/** Node can be started without this property (`--disable-proto`), and programs can delete it. */
+/** Whether `__proto__` exists. Node can be started without it (`--disable-proto`), and programs can delete it. */
 function hasProtoProperty(): boolean {
   try {
     return generate<boolean>('return ({}).__proto__ === Object.prototype;');

@@ -13,64 +13,79 @@ export interface ObjectShape {
 /** The type of the value of one key. */
 export type ShapeNode = LeafKind | ObjectShape;
 
-/** The type of a leaf, which is a value that is no nested object. `int` has 32 bits and is not -0. `any` is every value that is data. */
+/**
+ * The type of a leaf, which is any value other than a nested object. `int` has 32 bits and is not -0. `any` is every
+ * value that is data.
+ */
 export type LeafKind = 'int' | 'float' | 'text' | 'flag' | 'any';
 
 /** One leaf of a shape, in the order of its keys. */
 export interface ShapeLeaf {
   readonly kind: LeafKind;
-  /** Start of its part of the columns. */
+  /** Offset of this leaf's column in the encoded value. */
   readonly offset: number;
 }
 
 /** The layout of the bytes of a shape; see `shape-encoder.ts`. */
 export interface ShapeLayout {
   readonly leaves: readonly ShapeLeaf[];
-  /** Length of the part that every value of the shape has. */
+  /** Size of the header and the columns, which every value of the shape has. */
   readonly fixedBytes: number;
 }
 
-/** The most shapes that a sender may number. One byte names a shape, and receivers keep a reader for each. */
+/**
+ * Maximum number of shapes that a sender may define. One byte identifies a shape, and receivers hold a reader for each.
+ */
 export const shapesMax = 128;
 
-/** Begins the definition of a shape. Definitions of records begin with their number of keys, which is at most 128. */
+/**
+ * Marker that begins the definition of a shape. The definition of a record begins with its number of keys, which is at
+ * most 128.
+ */
 export const shapeMark = 255;
 
-/** Form byte and number of the shape. */
+/** Size of the header: the form byte and the number of the shape. */
 export const shapeHeadBytes = 2;
 
-/** The longest text in the run. A program that keeps one text keeps the whole run in memory, so the run must stay short. */
+/**
+ * Maximum length of a string in the run. A program that retains one string retains the whole run, so the run must stay
+ * short.
+ */
 export const runTextMax = 64;
 
-/** The length column of a text that is in the tail. */
+/** Value of the length column for a string that is in the tail. */
 export const tailText = 255;
 
-/** Returns the shape of a value; `undefined` when it is no plain object, has no leaf, or is too large for a shape. */
+/**
+ * Returns the shape of a value, or `undefined` if it is not a plain object, has no leaf, or is too large for a shape.
+ */
 export function describeShape(value: unknown): ObjectShape | undefined {
   const budget = { nodes: nodesMax, text: keyTextMax };
   const node = isPlainObject(value) ? describeObject(value, 0, budget) : undefined;
   return node !== undefined && layoutOf(node).leaves.length > 0 ? node : undefined;
 }
 
-/** A text that shapes have in common when they have the same keys in the same order, whatever the types of their leaves. */
+/** Returns a string that is equal for shapes with the same keys in the same order, regardless of their leaf types. */
 export function signatureOf(shape: ObjectShape): string {
   let text = '{';
   for (const [index, key] of shape.keys.entries()) {
     const node = shape.nodes[index];
-    // With the lengths two different lists of keys never give the same text.
+    // The length prefix ensures that different key lists never give the same signature.
     text += `${key.length}:${key}`;
     if (typeof node === 'object') text += signatureOf(node);
   }
   return `${text}}`;
 }
 
-/** The narrowest shape that fits the values of both, which MUST have the same signature. Returns `left` itself when that is it. */
+/**
+ * Returns the narrowest shape that fits the values of both shapes, which MUST have the same signature. Returns `left`
+ * itself if it already fits.
+ */
 export function joinShapes(left: ObjectShape, right: ObjectShape): ObjectShape {
   const nodes = left.nodes.map((node, index) => joinNodes(node, right.nodes[index] ?? 'any'));
   return nodes.some((node, index) => node !== left.nodes[index]) ? { keys: left.keys, nodes } : left;
 }
 
-/** Works out the layout of a shape. */
 export function layoutOf(shape: ObjectShape): ShapeLayout {
   const leaves: ShapeLeaf[] = [];
   let offset = shapeHeadBytes;
@@ -94,7 +109,10 @@ export function shapeToBytes(shape: ObjectShape): Uint8Array {
   return writer.take();
 }
 
-/** Reads a definition behind `shapeMark`; `undefined` when it is malformed, too large, or has the key `__proto__`. */
+/**
+ * Reads the definition that follows `shapeMark`. Returns `undefined` if it is malformed, too large, or has the key
+ * `__proto__`.
+ */
 export function readShape(reader: ByteReader): ObjectShape | undefined {
   const budget = { nodes: nodesMax, text: keyTextMax };
   const node = readNode(reader, 0, budget);
@@ -107,11 +125,11 @@ interface Budget {
   text: number;
 }
 
-/** The most objects and leaves of a shape. Larger ones would need long generated code and save little. */
+/** Maximum number of objects and leaves in a shape. Larger shapes would need long generated code and save little. */
 const nodesMax = 96;
-/** The most characters of all keys together. */
+/** Maximum total length of all keys, in characters. */
 const keyTextMax = 2048;
-/** The deepest nesting. Deeper objects are leaves of type `any`. */
+/** Maximum nesting. Deeper objects are leaves of type `any`. */
 const depthMax = 8;
 
 const columnBytes: Readonly<Record<LeafKind, number>> = { int: 4, float: 8, text: 1, flag: 1, any: 0 };
@@ -145,7 +163,7 @@ function kindOf(value: unknown): LeafKind {
   return typeof value === 'boolean' ? 'flag' : 'any';
 }
 
-/** Says whether an object may have a shape: it is of no class, and of this realm. */
+/** Whether a value can have a shape: its prototype is the `Object.prototype` of this realm. */
 export function isPlainObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
