@@ -9,38 +9,40 @@ import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
 import { findNumberBytes } from './number-tokens.js';
 import { isWideCount, noteWide } from './wide-objects.js';
 
-/** What the reader needs from the decoder of its lane. */
 export interface SlicedReaderDeps {
   /** The keys of the records that the lane has defined. */
   readonly shared: readonly (readonly string[])[];
   readonly heapBytesMax: number;
-  /** Checks and decodes one value that contains no others. */
+  /** Validates and decodes one leaf value. */
   readonly readLeaf: (range: ByteRange) => unknown;
   readonly onUnknownClass?: OnUnknownClass | undefined;
 }
 
-/** A step is about one number. A slice takes two to five milliseconds. */
+/** Steps per slice, where one step is about the time to read one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 32_768;
 const [nestedSteps, fieldSteps, leafSteps, bytesPerStep] = [4, 6, 24, 8];
 const textPieceBytes = stepsPerSlice * bytesPerStep;
 const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
 const { utf8Slice } = Buffer.prototype;
 
-/** The next value has parts, or is a long text. */
+/** Sentinel that `#leaf` returns if the next value is a container or a long string. */
 const nested = Symbol('nested');
 
-/** The extensions for the definition of a record and for a set. */
+/** The extension types of a record definition and of a set. */
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
 
 const sizes = new WeakMap<object, number>();
 const notedBytesMin = 65_536;
 
-/** About the bytes of a large list or object that a reader has made, as MessagePack without records. Encoding it again would take long. */
+/**
+ * Returns the approximate size of a large array or object that a `SlicedReader` has decoded, as MessagePack without
+ * records. Encoding it again to measure it would take long.
+ */
 export function findDecodedSize(value: unknown): number | undefined {
   return typeof value === 'object' && value !== null ? sizes.get(value) : undefined;
 }
 
-/** Notes the size of a value that no reader has made as a whole, such as a shape with large parts. */
+/** Records the size of a value that no reader has decoded as a whole, such as a shape with large parts. */
 export function noteDecodedSize(value: unknown, bytes: number): void {
   if (typeof value === 'object' && value !== null && !sizes.has(value)) sizes.set(value, bytes);
 }
@@ -52,20 +54,26 @@ export function tooManyParts(heapBytesMax: number): ClusterError {
 }
 
 /**
- * Checks and decodes MessagePack with pauses, which msgpackr cannot make. It accepts what `MsgpackScanner` accepts, and gives what msgpackr gives.
- * All values of one reader share its limit of the heap.
+ * Validates and decodes a long MessagePack value in slices. msgpackr cannot yield, so it would block the event loop.
+ *
+ * The reader accepts what `MsgpackScanner` accepts, and returns what msgpackr returns. It decodes leaves synchronously,
+ * uses a generator only for containers and long strings, and delegates uncommon leaves to `readLeaf`. It counts steps
+ * to decide when to yield, and estimates the heap size as it goes. All values of one reader share one heap limit.
+ *
+ * There is only one cursor, so one read must finish before the next begins.
  */
 export class SlicedReader {
   readonly #deps: SlicedReaderDeps;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
+  /** Keys of the records that the current value has defined inline, by record id. */
   readonly #local = new Map<number, readonly string[]>();
   #form = plainByte;
   #at = 0;
   #end = 0;
   #steps = 0;
   #heapBytes = 0;
-  /** The bytes that records have saved so far. */
+  /** Bytes that records have saved so far, compared with writing the keys of each object. */
   #savedBytes = 0;
 
   constructor(deps: SlicedReaderDeps, bytes: Uint8Array) {
@@ -74,7 +82,7 @@ export class SlicedReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** Reads a value that begins with the byte of its form. Throws `invalid-value`. */
+  /** Reads a value that begins with its form byte. Throws `invalid-value`. */
   *read(start: number, end: number): Sliced<unknown> {
     this.#at = start;
     this.#end = end;
@@ -87,14 +95,17 @@ export class SlicedReader {
     return value;
   }
 
-  /** Reads UTF-8. */
+  /** Decodes a range of UTF-8 bytes. */
   readText(start: number, end: number): Sliced<string> {
     this.#at = start;
     this.#end = end;
     return this.#longText(end - start);
   }
 
-  /** Most values are read here, without a generator of their own. At `nested`, nothing was read. */
+  /**
+   * Reads a leaf value, which covers most values without creating a generator. Otherwise returns `nested` and leaves
+   * the cursor unchanged.
+   */
   #leaf(): unknown {
     const start = this.#at;
     const token = this.#unsigned(1);
@@ -119,7 +130,7 @@ export class SlicedReader {
     return this.#rare(token, start);
   }
 
-  /** Finds the end of bytes, an extension or a rare number, and lets msgpackr read it. */
+  /** Finds the end of a byte array, an extension or an uncommon number, and lets msgpackr decode it. */
   #rare(token: number, start: number): unknown {
     if (token >= 0xc4 && token <= 0xc6) {
       this.#charge(builtInCost);
@@ -129,7 +140,7 @@ export class SlicedReader {
       const type = this.#unsigned(1);
       if (token === 0xd4 && nestedTypes.has(type)) return nested;
       if (type !== 0) this.#charge(builtInCost);
-      // A long integer takes more time than bytes of its length.
+      // A bigint takes longer to decode than a byte array of the same length.
       if (type === 0x42) this.#steps += length;
       this.#skip(length);
     } else if (token !== 0xc1) this.#skip(token === 0xca ? 4 : 8);
@@ -161,7 +172,7 @@ export class SlicedReader {
     if (count >= numberListMin && (yield* this.#hasFractions(count))) {
       return this.#note(yield* this.#numbers(count), from);
     }
-    // A list that grows has space for 17 items, which is more than the limit of the heap counts.
+    // Preallocate: an array that grows reserves 17 slots, which is more than the heap estimate counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
     const items = new Array<unknown>(count);
     for (let index = 0; index < count; index += 1) {
@@ -172,7 +183,7 @@ export class SlicedReader {
     return this.#note(items, from);
   }
 
-  /** Says whether the next values are all numbers, and not all of them short integers. It does not move on. */
+  /** Whether the next `count` values are all numbers, with at least one float64. It does not move the cursor. */
   *#hasFractions(count: number): Sliced<boolean> {
     let [at, hasFraction] = [this.#at, false];
     for (let index = 0; index < count; index += 1) {
@@ -186,7 +197,10 @@ export class SlicedReader {
     return hasFraction;
   }
 
-  /** It has its own loop, because code that fills both kinds of lists converts this kind. */
+  /**
+   * Reads an array of numbers. It needs its own loop, because code that fills both kinds of array makes V8 convert this
+   * one (see `createNumberList`).
+   */
   *#numbers(count: number): Sliced<number[]> {
     const numbers = createNumberList(count);
     for (let index = 0; index < count; index += 1) {
@@ -198,7 +212,7 @@ export class SlicedReader {
 
   *#object(count: number, depth: number): Sliced<unknown> {
     const from = this.#plainAt;
-    // No node writes such an object, and each walk through it would list all its names in one step.
+    // No node writes such an object, and every traversal of it would list all its keys in one blocking step.
     if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) throw refuse(`an object has ${count} fields`);
     this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
@@ -255,7 +269,7 @@ export class SlicedReader {
     return unwrapSet(this.#note(set, from), this.#deps.onUnknownClass);
   }
 
-  /** A record that is defined in place: its keys, and the values of its first use. */
+  /** Reads an inline record definition: its keys, and the values of its first use. */
   *#define(id: number, depth: number): Sliced<unknown> {
     if (this.#form === plainByte) throw refuse('records are not allowed here');
     if (this.#form === sharedByte && id < sharedRecordsMax) throw refuse(`record ${id} belongs to the lane`);
@@ -284,13 +298,16 @@ export class SlicedReader {
     return text;
   }
 
-  /** A character has at most three bytes after its first one. */
+  /**
+   * Returns the first character boundary at or after `wanted`. A UTF-8 character has at most three continuation bytes.
+   */
   #findCut(wanted: number): number {
     let at = Math.min(wanted, this.#at);
     while (at < Math.min(wanted + 3, this.#at) && (this.#view.getUint8(at) & 0xc0) === 0x80) at += 1;
     return at;
   }
 
+  /** The cursor position as it would be without records. Differences of it give the sizes for `findDecodedSize`. */
   get #plainAt(): number {
     return this.#at + this.#savedBytes;
   }
@@ -343,7 +360,7 @@ export class SlicedReader {
     return length === 2 ? this.#view.getUint16(start) : this.#view.getUint32(start);
   }
 
-  /** Returns the start of the skipped bytes. */
+  /** Advances the cursor, and returns the start of the skipped bytes. */
   #skip(length: number): number {
     if (length > this.#end - this.#at) throw refuse(truncated);
     this.#at += length;

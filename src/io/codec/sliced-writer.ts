@@ -8,42 +8,49 @@ import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
 import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
 import { isWideCount, noteWide } from './wide-objects.js';
 
-/** A value that was encoded before it is sent. */
+/** A value that was encoded ahead of sending. */
 export interface PackedValue {
-  /** A self-contained form, which every release reads. */
+  /** The value in a self-contained form, which every release reads. */
   readonly bytes: Uint8Array;
-  /** About its bytes as MessagePack without records. */
+  /** Its approximate size as MessagePack without records. */
   readonly plainBytes: number;
 }
 
-/** A part of a value, and its bytes in a self-contained form. */
+/** An already encoded part of a value, with its bytes in a self-contained form. */
 export interface PackedPart {
   readonly value: unknown;
   readonly bytes: Uint8Array;
 }
 
-/** A step is about one number. A slice takes two to five milliseconds. */
+/** Steps per slice, where one step is about the time to write one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;
 const [nestedSteps, fieldSteps, charactersPerStep] = [2, 2, 16];
 const textPieceLength = stepsPerSlice * charactersPerStep;
-/** One byte names a record. Half of the numbers are enough, because a number can be defined again. */
+/** The range of inline record ids. Half of the 64 ids are enough, because an id can be redefined. */
 const [firstRecordId, recordsMax] = [0x60, 32];
 const fractionView = new DataView(new ArrayBuffer(8));
 
 /**
- * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it can be sent, and MUST NOT change meanwhile.
- * The result has the form of the part, or else records. Returns `undefined` if the value does not fit that form, or if the size of a collection has changed.
+ * Encodes a value in slices, which msgpackr cannot do. The value MUST come from a decoder, so that it is known to be
+ * sendable, and MUST NOT change meanwhile. The result has the same form as `part`, or else uses inline records. Returns
+ * `undefined` if the value does not fit that form, or if the size of a collection has changed.
  */
 export function packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
   return new SlicedWriter({ form: part?.bytes[0] ?? inlineByte, part }).pack(value);
 }
 
-/** The same without records, unless the value has a `Map`. A reader of records generates code, which a node may forbid. */
+/**
+ * Like `packInSlices`, but without records unless the value contains a `Map`. Decoding records generates code, which a
+ * node may forbid.
+ */
 export function* packPlainInSlices(value: unknown): Sliced<PackedValue | undefined> {
   return (yield* new SlicedWriter({ form: plainByte }).pack(value)) ?? (yield* packInSlices(value));
 }
 
-/** The same as MessagePack of other programs: no form byte, and maps for objects and `Map`s alike. `packLeaf` encodes what has no parts. */
+/**
+ * Like `packInSlices`, but writes standard MessagePack for other programs: no form byte, and maps for both objects and
+ * `Map`s. `packLeaf` encodes the leaf values.
+ */
 export function* packForeignInSlices(value: unknown, packLeaf: PackLeaf): Sliced<Uint8Array | undefined> {
   return (yield* new SlicedWriter({ form: undefined, packLeaf }).pack(value))?.bytes;
 }
@@ -62,13 +69,23 @@ interface Definition {
   readonly keyBytes: number;
 }
 
+/**
+ * Encodes one value as MessagePack in slices. It writes containers and long strings itself, delegates other leaves to
+ * `packLeaf`, and copies the bytes of an already encoded `part`.
+ *
+ * The form decides how objects are written: as inline records (`inlineByte`), as maps (`plainByte`), or as maps without
+ * a form byte (`undefined`). If the value cannot be written in that form, or a collection changes its size between
+ * slices, the writer clears `#fits`, stops, and returns no result.
+ */
 class SlicedWriter {
   readonly #writer = new ByteWriter(65_536);
   readonly #packLeaf: PackLeaf;
   readonly #form: number | undefined;
   readonly #isFull = countSteps(stepsPerSlice);
   readonly #definitions: Definition[] = [];
+  /** Number of inline records defined so far. Their ids are reused round-robin. */
   #defined = 0;
+  /** Bytes that records have saved, compared with writing the keys of each object. */
   #savedBytes = 0;
   #fits = true;
   #hasWide = false;
@@ -89,13 +106,13 @@ class SlicedWriter {
     return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
 
-  /** Writes a value without parts at once, and returns the work for another one. */
+  /** Writes a leaf value synchronously. For a container or a long string, returns the task that writes it. */
   #begin(value: unknown): Sliced<void> | undefined {
     if (this.#part !== undefined && value === this.#part.value) {
-      // With space for the rest of the message, so that the writer does not copy the part again.
+      // Reserve space for the rest of the message, so that the writer does not have to grow and copy the part again.
       this.#writer.open(this.#part.bytes.length + 65_536);
       this.#writer.bytes(this.#part.bytes.subarray(1));
-      // The part has given the numbers of records to its own.
+      // The part has reused the record ids for its own records, so the earlier definitions are no longer valid.
       this.#definitions.length = 0;
       this.#defined = 0;
       return undefined;
@@ -120,18 +137,18 @@ class SlicedWriter {
     return undefined;
   }
 
-  /** A decoder also returns instances of registered classes. */
+  /** Writes an instance of a registered class, which a decoder can also return. */
   #beginInstance(value: object): Sliced<void> | undefined {
     try {
       return this.#begin(toEncodable(value, wrapInstance));
     } catch {
-      // The usual encoder gets the value next, and reports the error to its sender.
+      // The caller falls back to the regular encoder, which reports the error to the sender.
       this.#fits = false;
       return undefined;
     }
   }
 
-  /** The bytes of msgpackr, for which it would make two objects. */
+  /** Writes a float64 as msgpackr does, but without the two objects that msgpackr would allocate. */
   #fraction(value: number): void {
     fractionView.setFloat64(0, value);
     this.#writer.u8(0xcb);
@@ -139,7 +156,10 @@ class SlicedWriter {
     this.#writer.u32(fractionView.getUint32(4));
   }
 
-  /** `count` is in the head already. If a program has added or removed items since, the bytes would be malformed. */
+  /**
+   * Writes the items of a container whose header already has `count`. Clears `#fits` if a program has added or removed
+   * items since, because the bytes would be malformed.
+   */
   *#items(items: Iterable<unknown>, count: number): Sliced<void> {
     let left = count;
     for (const item of items) {
@@ -224,7 +244,7 @@ class SlicedWriter {
     const start = writer.length;
     for (let from = 0, to = 0; from < text.length; from = to) {
       to = from + textPieceLength;
-      // The two halves of a character stay together.
+      // Do not split a surrogate pair.
       if ((text.charCodeAt(to - 1) & 0xfc00) === 0xd800) to += 1;
       const at = writer.open((to - from) * 3);
       writer.close(at + textInto(text.slice(from, to), writer.buffer.subarray(at)));

@@ -3,21 +3,25 @@ import { plainByte } from './msgpack-forms.js';
 const bytesMax = 2048;
 const depthMax = 8;
 const textLengthMax = 255;
-/** In place of a position: the value is none for this writer. */
+/** Returned in place of an offset if this writer cannot encode the value. */
 const refused = -1;
 
 /**
- * Encodes what most events are: small plain objects with numbers, flags and short ASCII texts. The bytes are those of the MessagePack
- * codec. That walks a value three times and makes a buffer for it; this checks and writes it in one walk, into memory that is used again.
+ * Fast path for typical events: small plain objects with numbers, booleans and short ASCII strings. The output is that
+ * of the MessagePack codec, which traverses a value three times and allocates a buffer for it. This writer validates
+ * and writes in one pass, into a reused buffer.
  */
 export class SmallValueWriter {
   readonly #bytes = new Uint8Array(bytesMax);
   readonly #view = new DataView(this.#bytes.buffer);
-  /** The start of `#bytes`, for each length that has occurred. */
+  /** Cached views of the start of `#bytes`, one for each result length so far. */
   readonly #results = new Map<number, Uint8Array>();
   #isWriting = false;
 
-  /** The result is valid until the next call. `undefined` if the value needs the codec, which also explains what is wrong with it. */
+  /**
+   * Encodes a value. The result is valid until the next call. Returns `undefined` if the value needs the full codec,
+   * which also reports any error.
+   */
   write(value: unknown): Uint8Array | undefined {
     // A getter of the value may publish another one.
     if (this.#isWriting) return undefined;
@@ -56,7 +60,7 @@ export class SmallValueWriter {
     let at = start + 3;
     let count = 0;
     for (const key in fields) {
-      // The codec treats objects with these fields in ways of its own.
+      // The full codec treats objects with these fields specially.
       if (key === '__proto__' || key === 'constructor' || key === 'hasOwnProperty') return refused;
       if (!Object.prototype.hasOwnProperty.call(fields, key)) return refused;
       at = this.#text(key, at);

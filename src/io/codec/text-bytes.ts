@@ -4,12 +4,15 @@ import type { Sliced } from '../../base/time/slices.js';
 /** Encoding this many characters, or copying this many bytes into new memory, takes one or two milliseconds. */
 const [pieceLength, copiedBytesPerSlice] = [262_144, 1_048_576];
 
-/** Encodes a long text as UTF-8 while it is being written. So nobody has to join and encode the whole text in one step. */
+/**
+ * Encodes a long string as UTF-8 while it is being built, so that it never has to be joined and encoded in one blocking
+ * step.
+ */
 export class TextBytes {
   readonly #pieces: Uint8Array[] = [];
   #rest = '';
 
-  /** A part MUST NOT end between the two halves of a character. */
+  /** Appends a part, which MUST NOT end inside a surrogate pair. */
   readonly add = (part: string): void => {
     this.#rest += part;
     if (this.#rest.length < pieceLength) return;
@@ -23,10 +26,10 @@ export class TextBytes {
   }
 }
 
-/** `textToBytes` with pauses. A short text needs none. */
+/** `textToBytes` that yields regularly. A short string is encoded without yielding. */
 export function* textToBytesInSlices(text: string): Sliced<Uint8Array> {
   if (text.length <= pieceLength) return textToBytes(text);
-  // V8 joins the parts of a text when it is first read, so that gets a slice of its own.
+  // V8 flattens a concatenated string when it is first read, so that gets its own slice.
   yield;
   const bytes = new TextBytes();
   for (const piece of eachPiece(text, pieceLength)) {
@@ -36,7 +39,7 @@ export function* textToBytesInSlices(text: string): Sliced<Uint8Array> {
   return yield* bytes.finish();
 }
 
-/** Cuts a text into pieces of about this length. The two halves of a character stay together. */
+/** Splits a string into chunks of about `length`, without splitting a surrogate pair. */
 export function* eachPiece(text: string, length: number): Iterable<string> {
   for (let from = 0, to = 0; from < text.length; from = to) {
     to = from + length;
@@ -45,7 +48,10 @@ export function* eachPiece(text: string, length: number): Iterable<string> {
   }
 }
 
-/** Copies the parts into one array, with pauses. The first write to new memory takes several times as long as the copy itself. */
+/**
+ * Concatenates byte arrays, and yields regularly. The first write to new memory takes several times as long as the copy
+ * itself.
+ */
 export function* joinInSlices(parts: readonly Uint8Array[]): Sliced<Uint8Array> {
   const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let [at, pauseAt] = [0, copiedBytesPerSlice];

@@ -2,45 +2,58 @@ import { isNumberList } from '../../base/collections/number-list.js';
 import { isData, isDate } from '../../base/data.js';
 import { countSteps, type Sliced } from '../../base/time/slices.js';
 
-/** A step is one part. A slice takes two to five milliseconds. */
+/** Steps per slice, where one step is one part of the value. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;
 const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Says later whether a value is still the same, several times faster than it can be encoded. It lists the parts in the order of a walk. Texts and objects
- * are compared by identity, so it holds no copy of them.
+ * Detects whether a value has been mutated, several times faster than encoding it again. It is a flat list of the
+ * value's parts in traversal order, which `matches` compares with a new traversal. Strings and objects are stored by
+ * reference, and only the contents of byte arrays are copied.
  */
 export class ValueSnapshot {
-  /** One entry for each part, outside the heap: the number itself, or NaN for the next one of `#others`. The size of a collection stands before its parts. */
+  /**
+   * One entry per part, stored off-heap: the number itself, or NaN to refer to the next item of `#others`. The size of
+   * a collection precedes its parts.
+   */
   #numbers = new Float64Array(4096);
   #count = 0;
+  /** The parts that are not numbers, and the copies of byte arrays, in traversal order. */
   readonly #others: unknown[] = [];
   #copiedBytes = 0;
   #depth = 0;
   readonly #isFull = countSteps(stepsPerSlice);
+  /** Position of `matches` in `#numbers`. */
   #numberAt = 0;
+  /** Position of `matches` in `#others`. */
   #otherAt = 0;
 
-  /** A value with an instance of a class never matches. A part that changes after its turn no longer matches. */
+  /**
+   * Takes a snapshot in slices. A value that contains a class instance never matches, nor does one in which a part
+   * changes after it was visited.
+   */
   static *take(value: object): Sliced<ValueSnapshot> {
     const snapshot = new ValueSnapshot();
     yield* snapshot.#addAll([value], 0);
     return snapshot;
   }
 
-  /** The levels of the value. */
+  /** Nesting depth of the value. */
   get depth(): number {
     return this.#depth;
   }
 
-  /** About its own memory. */
+  /** Approximate memory used by the snapshot. */
   get bytes(): number {
     return this.#numbers.byteLength + 8 * this.#others.length + this.#copiedBytes;
   }
 
-  /** A part that was replaced by an equal one counts as a change. Throws what a getter throws. */
+  /**
+   * Whether the value is unchanged. Replacing an object with an equal one counts as a change. An error thrown by a
+   * getter propagates.
+   */
   matches(value: unknown): boolean {
     [this.#numberAt, this.#otherAt] = [1, 0];
     return this.#matches(value);
@@ -71,7 +84,7 @@ export class ValueSnapshot {
     if (inner !== undefined) yield* this.#addAll(inner, depth);
   }
 
-  /** Returns the steps that it took. */
+  /** Records the content of a date or a byte array. Returns the cost in steps. */
   #addContent(part: object, depth: number): number {
     this.#depth = Math.max(this.#depth, depth);
     const bytes = findBytes(part);
@@ -100,7 +113,7 @@ export class ValueSnapshot {
     return typeof part !== 'object' || part === null || this.#matchesInside(part);
   }
 
-  /** The same walk as `#addAll`, without its iterators. */
+  /** Compares the parts of an object in the same order as `#addAll`, but without its iterators. */
   #matchesInside(part: object): boolean {
     const first = this.#numbers[this.#numberAt++];
     let count = 0;
@@ -116,7 +129,10 @@ export class ValueSnapshot {
     return count === first;
   }
 
-  /** In a loop of this form V8 reads each field without a search. Numbers and texts need no call, and their places stay in local variables. */
+  /**
+   * Compares the fields of a plain object. With `for…in`, V8 reads each field without a lookup. Numbers and strings are
+   * compared inline, with the cursors in local variables.
+   */
   #matchesFields(fields: Fields, partCount: number | undefined): boolean {
     const numbers = this.#numbers;
     const others = this.#others;
@@ -144,14 +160,17 @@ export class ValueSnapshot {
     return count === partCount;
   }
 
-  /** A loop over the entries makes two objects for each, and their collection would fall into this step. */
+  /**
+   * Uses `forEach`, because `for…of` allocates two objects per entry, and collecting them would lengthen this blocking
+   * step.
+   */
   #matchesEntries(map: ReadonlyMap<unknown, unknown>): boolean {
     let isSame = true;
     map.forEach((item, key) => void (isSame &&= this.#matches(key) && this.#matches(item)));
     return isSame;
   }
 
-  /** A loop of its own for this kind of list, see `isNumberList`. */
+  /** A separate loop for arrays of unboxed numbers. See `isNumberList`. */
   #matchesNumbers(items: readonly unknown[]): boolean {
     const [numbers, start] = [this.#numbers, this.#numberAt];
     this.#numberAt += items.length;
@@ -168,7 +187,7 @@ export class ValueSnapshot {
     const numbers = this.#numbers;
     for (let at = 0; at < items.length; at += 1) {
       const item = items[at];
-      // A call would put each number on the heap. Zero has a sign.
+      // Compare inline, because a call would box each number. Zero takes the slow path, because its sign matters.
       if (typeof item === 'number' && item !== 0 && item === numbers[this.#numberAt]) this.#numberAt += 1;
       else if (!this.#matches(item)) return false;
     }

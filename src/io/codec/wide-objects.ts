@@ -1,23 +1,28 @@
-/** Listing fewer names takes about a millisecond. */
+/** Number of fields from which an object is *wide*. Listing fewer keys takes up to about a millisecond. */
 const wideFields = 4096;
 
 const noted = new WeakSet<object>();
-/** Most nodes never see a wide object, and then look for none. */
+/** Whether any value has been marked. Most nodes never see a wide object, and can skip the lookup. */
 let hasNotes = false;
 
-/** Says whether listing this many names takes long. The engine sorts all of them before it gives the first one, and cannot pause. */
+/**
+ * Whether listing this many keys takes long. The engine sorts all keys before it returns the first, and cannot yield.
+ */
 export function isWideCount(count: number): boolean {
   return count >= wideFields;
 }
 
-/** Notes an object with that many fields, or a value that has one in it. */
+/** Marks a wide object, or a value that contains one. */
 export function noteWide(value: unknown): void {
   if (typeof value !== 'object' || value === null) return;
   noted.add(value);
   hasNotes = true;
 }
 
-/** A program may have changed the value since `noteWide`. So this MUST only choose between ways that have the same result. */
+/**
+ * Whether a value was marked by `noteWide`. It may have changed since, so this MUST only choose between code paths with
+ * the same result.
+ */
 export function wasWide(value: unknown): boolean {
   return hasNotes && typeof value === 'object' && value !== null && noted.has(value);
 }

@@ -1,11 +1,11 @@
-/** Which proxy a request takes. */
+/** Selects the proxy for a request. */
 import { type Address, findAddress, isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { findIp, findIpRange, isInRange } from '../../base/ip-range.js';
 
 /** A forward proxy for HTTP. */
 export interface HttpProxy extends Address {
-  /** The connection to the proxy itself has TLS. */
+  /** Whether the connection to the proxy itself uses TLS. */
   readonly isSecure: boolean;
   /** The header `Proxy-Authorization`. */
   readonly authorization: string | undefined;
@@ -15,7 +15,10 @@ type Variables = Readonly<Record<string, string | undefined>>;
 
 const proxyFlag = '--use-env-proxy';
 
-/** Throws `invalid-options`, without the text, which may have a password. `name` says where it comes from. */
+/**
+ * Parses the URL of a proxy. Throws `invalid-options` with `name`, the source of the URL. The error omits the URL,
+ * which may contain a password.
+ */
 export function urlToProxy(text: string, name: string): HttpProxy {
   const whole = text.includes('://') ? text : `http://${text}`;
   const url = URL.canParse(whole) ? new URL(whole) : undefined;
@@ -34,8 +37,9 @@ export function urlToProxy(text: string, name: string): HttpProxy {
 }
 
 /**
- * The proxy that the usual variables name. As in Node.js, they count only with `NODE_USE_ENV_PROXY=1` or `--use-env-proxy`: many machines
- * have them for other programs, and their nodes reach the servers directly.
+ * Returns the proxy from `HTTP_PROXY` or `HTTPS_PROXY`, unless `NO_PROXY` excludes the server. As in Node.js, the
+ * variables apply only with `NODE_USE_ENV_PROXY=1` or `--use-env-proxy`: many machines set them for other programs,
+ * while their nodes reach the servers directly.
  */
 export function findProxy(server: Address, isSecure: boolean, variables: Variables): HttpProxy | undefined {
   const hasFlag = process.execArgv.includes(proxyFlag) || variables['NODE_OPTIONS']?.includes(proxyFlag) === true;

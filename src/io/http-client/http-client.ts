@@ -19,61 +19,77 @@ export interface HttpRequest extends Address {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
-  /** `false`: none. @defaultValue the one that the variables of the process name */
+  /**
+   * The proxy to use, or `false` for none.
+   * @defaultValue the proxy that the environment variables name
+   */
   readonly proxy?: HttpProxy | false | undefined;
-  /** Ends the request and its connection. Give the deadline here, unless `close` is called at the deadline. */
+  /**
+   * Aborts the request and closes its connection. Use it for the deadline, unless `close` is called at the deadline.
+   */
   readonly signal?: AbortSignal | undefined;
-  /** Limits the answers that are read in one turn of the event loop. */
+  /** Limits how many responses are read in one turn of the event loop. */
   readonly answers?: TurnBudget | undefined;
 }
 
-/** One answer. */
 export interface HttpAnswer {
   readonly status: number;
   readonly contentType: string;
-  /** The body in its charset, without a byte order mark. */
+  /** The body, decoded by its charset and without a byte order mark. */
   readonly text: string;
   /** The header `Retry-After`. */
   readonly retryAfter?: string | undefined;
 }
 
-/** How a client works. */
 export interface HttpClientOptions {
-  /** A larger answer fails with `too-large`. The limit also holds after decompression. */
+  /** Maximum size of a response body, both before and after decompression. A larger one fails with `too-large`. */
   readonly answerBytesMax: number;
-  /** The most connections to one server, until `close`. Tunnels of a proxy do not count. @defaultValue no limit, and idle ones end after 5 s */
+  /**
+   * Maximum number of connections to one server, which then stay open until `close`. Proxy tunnels do not count.
+   * @defaultValue no limit, and idle connections close after 5 s
+   */
   readonly socketsMax?: number;
-  /** Sends a request again if the server has closed an idle connection just then. It may run twice. @defaultValue false */
+  /**
+   * Resends a request if the server closed the idle connection just as it was reused. The request may then run twice.
+   * @defaultValue false
+   */
   readonly resends?: boolean;
 }
 
-/** As for the shared agents of Node.js. */
+/** Timeout of idle connections, the same as for the global agents of Node.js. */
 const idleMs = 5000;
 
-/** Sends requests over connections that stay open. It follows no redirects, which could take a login elsewhere. */
+/**
+ * An HTTP client with keep-alive connections. It does not follow redirects, which could send credentials to another
+ * server.
+ */
 export class HttpClient {
   readonly #options: HttpClientOptions;
   readonly #agents: { readonly plain: http.Agent; readonly secure: https.Agent };
-  /** Proxies come from settings, so there are few. */
+  /** One route per proxy. Proxies come from the configuration, so there are few. */
   readonly #routes = new Map<string, ProxyRoute>();
   #isClosed = false;
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
-    // The shared agents of Node.js may have a proxy, and would give it the requests and logins that must not go there.
+    // Use private agents: the global ones of Node.js may have a proxy, which would get requests and credentials that
+    // must not go there.
     const limit = options.socketsMax === undefined ? { timeout: idleMs } : { maxSockets: options.socketsMax };
     const own = { keepAlive: true, ...limit };
     this.#agents = { plain: new http.Agent(own), secure: new https.Agent(own) };
   }
 
-  /** Resolves with the whole answer, whatever its status is. Rejects with the reason of the signal, or with the error of the socket. */
+  /**
+   * Resolves with the whole response, whatever its status. Rejects with the reason of the signal, or with the error of
+   * the socket.
+   */
   async request(request: HttpRequest): Promise<HttpAnswer & { readonly bytes: Uint8Array }> {
     const { answerBytesMax } = this.#options;
     try {
       const response = await this.#send(request, request.tls === undefined ? this.#agents.plain : this.#agents.secure);
       const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
       const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
-      // An answer without a length ends with its connection, also if the signal has closed that.
+      // A response without a length ends with its connection, so an abort would look like a complete response.
       request.signal?.throwIfAborted();
       const answer = { status: response.statusCode ?? 0, contentType, text: decodeAnswer(bytes, contentType), bytes };
       const retryAfter = response.headers['retry-after'];
@@ -84,10 +100,10 @@ export class HttpClient {
     }
   }
 
-  /** Opens a connection for an answer that does not end. The signal of the request closes it. */
+  /** Opens a dedicated connection for an endless response. The signal of the request closes it. */
   async stream(request: HttpRequest & { readonly signal: AbortSignal }): Promise<http.IncomingMessage> {
     const response = await this.#send(request, false);
-    // A firewall may drop an idle connection without a word.
+    // A firewall may silently drop an idle connection.
     response.socket.setKeepAlive(true, 10_000);
     return response;
   }
@@ -108,7 +124,7 @@ export class HttpClient {
       proxy = findProxy(request, tls !== undefined, process.env) ?? false,
       ...head
     } = request;
-    // Node.js gives no length to the body of a DELETE.
+    // Node.js sets no `content-length` for the body of a DELETE.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
@@ -144,8 +160,8 @@ export class HttpClient {
 }
 
 /**
- * The place and the headers of a request to a URL. `tls` counts only for `https://`. Throws `invalid-value`, without the URL or a header,
- * which may be secret.
+ * Builds the address, path and headers of a request to a URL. `tls` applies only to `https://`. Throws `invalid-value`
+ * without quoting the URL or a header, which may be secret.
  */
 export function urlToRequest(
   text: string,
@@ -169,15 +185,18 @@ export function urlToRequest(
     port: Number(url.port === '' ? (isSecure ? 443 : 80) : url.port),
     tls: isSecure ? tls : undefined,
     path: `${url.pathname}${url.search}`,
-    // The URL alone says which server is meant.
+    // Drop a `host` header, so that only the URL selects the server.
     headers: { ...usualHeaders, ...Object.fromEntries(pairs.filter(([name]) => name !== 'host')) },
   };
 }
 
-/** Some servers refuse a request without these. */
+/** Default headers, without which some servers reject a request. */
 const usualHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
 
-/** The option `signal` and `for await` both use `stream.finished`. With it, Node.js 24 keeps a finished request until a full garbage collection. */
+/**
+ * Destroys a request when a signal aborts. The `signal` option and `for await` are avoided because both use
+ * `stream.finished`, with which Node.js 24 retains a finished request until a full garbage collection.
+ */
 function destroyOnAbort(request: http.ClientRequest, signal: AbortSignal): void {
   request.once(
     'close',
@@ -185,7 +204,7 @@ function destroyOnAbort(request: http.ClientRequest, signal: AbortSignal): void 
   );
 }
 
-/** See `destroyOnAbort` for why it does not iterate. */
+/** Reads a whole body. It uses events instead of `for await`, for the reason given at `destroyOnAbort`. */
 function readAll(response: http.IncomingMessage, bytesMax: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const chunks: Uint8Array[] = [];
@@ -208,7 +227,7 @@ async function decompress(bytes: Uint8Array, encoding: string, bytesMax: number)
   const name = encoding.toLowerCase();
   const [first] = bytes;
   if (first === undefined || !/^(?:gzip|x-gzip|deflate|br)$/.test(name)) return bytes;
-  // Some servers leave out the header that `deflate` should have.
+  // Some servers omit the zlib header that `deflate` should have.
   const isRaw = name === 'deflate' && (first & 0x0f) !== 8;
   const run = name === 'br' ? promisify(brotliDecompress) : promisify(isRaw ? inflateRaw : unzip);
   return run(bytes, { maxOutputLength: bytesMax }).catch((error: unknown) => {

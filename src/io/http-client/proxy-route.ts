@@ -14,17 +14,24 @@ export interface RouteRequest extends Address, Omit<https.RequestOptions, keyof 
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Node.js does not give the signal of a request to its agent. */
+/**
+ * Options for opening a tunnel. `tunnelSignal` exists because Node.js does not pass the signal of a request to its
+ * agent.
+ */
 type TunnelOptions = ConnectionOptions & Address & { readonly tunnelSignal?: AbortSignal | undefined };
 
 /**
- * Headers that speak to the proxy. With a wrong length, the author of a rule could hide a second request in the first one, or get the next request
- * on this connection. Either would reach past the servers that the author may use.
+ * Headers that the proxy interprets, which callers must not set. With a wrong length, the author of a rule could
+ * smuggle a second request inside the first, or capture the next request on this connection. Either would bypass the
+ * list of servers that the author may use.
  */
 const proxyHeader =
   /^(?:proxy-.*|host|connection|keep-alive|upgrade|te|trailer|expect|max-forwards|transfer-encoding|content-length)$/i;
 
-/** The connections through one proxy. HTTPS takes a tunnel, so the proxy sees only host and port, and the server's certificate is checked as usual. */
+/**
+ * The connections through one proxy. HTTPS uses a CONNECT tunnel, so the proxy sees only the host and port, and the
+ * server's certificate is verified normally.
+ */
 export class ProxyRoute {
   readonly #proxy: HttpProxy;
   readonly #direct: http.Agent;
@@ -34,7 +41,8 @@ export class ProxyRoute {
   constructor(proxy: HttpProxy, options: http.AgentOptions) {
     this.#proxy = proxy;
     this.#direct = new (proxy.isSecure ? https : http).Agent(options);
-    // No request may wait in this agent. Node.js would open its tunnel with the signal of an earlier request, and forget the others if that fails.
+    // Requests must never queue in this agent. Node.js would open the tunnel of a queued request with the signal of an
+    // earlier one, and forget the other requests if that fails.
     this.#tunnels = Object.assign(new https.Agent({ ...options, maxSockets: Infinity }), {
       createConnection: callbackify(async (target: TunnelOptions) =>
         connect({ ...target, socket: await this.#openTunnel(target) }),
@@ -42,7 +50,7 @@ export class ProxyRoute {
     });
   }
 
-  /** `framing` has the headers that say where the body ends. */
+  /** Starts a request through the proxy. `framing` has the headers that delimit the body. */
   request(request: RouteRequest, isSecure: boolean, framing: http.OutgoingHttpHeaders): http.ClientRequest {
     const { method, path, signal } = request;
     if (isSecure) {
@@ -54,7 +62,7 @@ export class ProxyRoute {
     return this.#ask({
       method,
       signal,
-      // Without the slash, a path could go on with the name of the host.
+      // Without a leading slash, the path could extend the host name.
       path: `http://${host}${path.startsWith('/') ? '' : '/'}${path}`,
       headers: { ...Object.fromEntries(kept), ...framing, host },
       agent: this.#direct,

@@ -2,8 +2,9 @@ import type { Socket } from 'node:net';
 import type { TurnBudget } from '../../base/time/turn-budget.js';
 
 /**
- * Makes the next answer on this socket wait for its turn. Node.js alone parses all answers in the turn in which it finds them, and a server that comes
- * back gives hundreds at once. The socket is not read meanwhile, so a reset behind the answer cannot overtake it.
+ * Delays the next response on this socket until `budget` allows it. Node.js would parse all available responses in one
+ * turn, and a server that recovers sends hundreds together. The socket is not read in the meantime, so a reset that
+ * follows the response cannot overtake it.
  */
 export function throttleAnswer(socket: Socket, budget: TurnBudget): void {
   const inherited: Socket = Object.getPrototypeOf(socket);

@@ -19,9 +19,9 @@ export interface Histogram {
 }
 
 /**
- * Receives counts and measurements. Asking twice for the same name and labels returns the same series. Names begin
- * with `scalebus_` and end with their unit: `_seconds`, `_ms`, `_bytes`, `_total`. Implementations MUST make `add`, `set` and
- * `observe` cheap enough for every message.
+ * Receives counts and measurements. Two calls with the same name and labels return the same series. Names begin with
+ * `scalebus_` and end with their unit: `_seconds`, `_ms`, `_bytes`, `_total`. Implementations MUST make `add`, `set`
+ * and `observe` cheap enough for every message.
  */
 export interface Metrics {
   counter(name: string, help: string, labels?: MetricLabels): Counter;
@@ -29,7 +29,7 @@ export interface Metrics {
   /** `buckets` are the upper limits that fit the values: finite, and in rising order. An implementation may use others. */
   histogram(name: string, help: string, labels?: MetricLabels, buckets?: readonly number[]): Histogram;
   /**
-   * Optional. Removes a series whose label names something that is gone, such as a peer. Asking for it again starts a
+   * Optional. Removes a series whose label names something that is gone, such as a peer. Requesting it again starts a
    * new one.
    */
   forget?(name: string, labels: MetricLabels): void;

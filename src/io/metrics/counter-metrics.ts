@@ -2,15 +2,17 @@ import type { CancelTimer, Clock } from '../../base/clock.js';
 import type { MetricLabels, Metrics } from './api.js';
 import { keepUpdated } from './metric-updates.js';
 
-/** Numbers of one metric: `events` only grow, and each has its name as the label `event`; a `value` goes up and down. */
+/**
+ * The current numbers of one metric. `events` are counters, each with its key as the label `event`. `value` is a gauge.
+ */
 export type CounterReading = { readonly name: string; readonly help: string; readonly labels: MetricLabels } & (
   | { readonly events: Readonly<Record<string, number>> }
   | { readonly value: number }
 );
 
 /**
- * Copies the counters of a module to the node's metrics, at most twice a second and once at the end. So a message costs the module one plain
- * addition, whatever metrics the program uses.
+ * Copies the plain counters of a module to the node's metrics, at most twice a second and once when it stops. A message
+ * thus costs the module one addition, whichever `Metrics` the program uses.
  */
 export class CounterMetrics {
   readonly #metrics: Metrics;
@@ -18,7 +20,10 @@ export class CounterMetrics {
   readonly #copied = new Map<string, number>();
   readonly #cancelTimer: CancelTimer;
 
-  /** Begins at once. `read` MUST only read: it is not called while nobody looks at the metrics. */
+  /**
+   * Starts copying immediately. `read` MUST have no side effects, because it is not called while nobody reads the
+   * metrics.
+   */
   constructor(deps: { readonly metrics: Metrics; readonly clock: Clock }, read: () => readonly CounterReading[]) {
     this.#metrics = deps.metrics;
     this.#read = read;
@@ -26,7 +31,7 @@ export class CounterMetrics {
     this.#cancelTimer = keepUpdated(deps, counterMetricsPeriodMs, () => this.#copy());
   }
 
-  /** Copies the last numbers. Gauges are 0 from then on. */
+  /** Copies the final numbers, and sets the gauges to 0. */
   stop(): void {
     this.#cancelTimer();
     this.#copy();
@@ -52,5 +57,5 @@ export class CounterMetrics {
   }
 }
 
-/** How old the numbers of the metrics can be. */
+/** Maximum age of the copied numbers. */
 export const counterMetricsPeriodMs = 500;

@@ -1,6 +1,7 @@
 /**
- * Each metric is declared once, in a file `*-metrics.ts` of its folder. The type argument has the names of its labels. `npm run reference` makes a
- * row from each declaration: its meaning is the help, and then the doc comment, which costs the package nothing.
+ * Each metric is declared once, in a `*-metrics.ts` file of its directory. The type argument lists its labels.
+ * `npm run reference` generates a row from each declaration, with the help string followed by the doc comment. Unlike
+ * the help, the doc comment adds nothing to the size of the package.
  */
 import type { Counter, Gauge, MetricLabels, Metrics } from './api.js';
 import type { CounterReading } from './counter-metrics.js';
@@ -10,7 +11,10 @@ import { noMetrics } from './no-metrics.js';
 /** The labels of one series. */
 export type Labels<Label extends string> = Readonly<Record<Label, string>>;
 
-/** Exactly the declared labels, also if they come from a variable. A metric without labels takes no argument. */
+/**
+ * Accepts exactly the declared labels, even if they are passed in a variable. A metric without labels takes no
+ * argument.
+ */
 type LabelArguments<Label extends string, Given> = [Label] extends [never]
   ? []
   : [labels: Given & Record<Exclude<keyof Given, Label>, never>];
@@ -20,9 +24,9 @@ export interface DeclaredCounter<Label extends string> {
   readonly kind: 'counter';
   readonly name: string;
   readonly help: string;
-  /** The series with these labels. Code that runs for each message keeps it. */
+  /** Returns the series with these labels. Code on a per-message path should cache it. */
   in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Counter;
-  /** For `CounterMetrics`. The names of the counts become the label `event`. */
+  /** Creates a reading for `CounterMetrics`. The keys of `events` become the label `event`. */
   reading<Given extends Labels<Exclude<Label, 'event'>>>(
     events: 'event' extends Label ? Readonly<Record<string, number>> : never,
     ...labels: LabelArguments<Exclude<Label, 'event'>, Given>
@@ -34,20 +38,22 @@ export interface DeclaredGauge<Label extends string> {
   readonly kind: 'gauge';
   readonly name: string;
   readonly help: string;
-  /** The series with these labels. Code that runs for each message keeps it. */
+  /** Returns the series with these labels. Code on a per-message path should cache it. */
   in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Gauge;
-  /** For `CounterMetrics`. */
+  /** Creates a reading for `CounterMetrics`. */
   reading<Given extends Labels<Label>>(value: number, ...labels: LabelArguments<Label, Given>): GaugeReading;
 }
 
 /** A histogram of durations in seconds. */
 export interface DeclaredHistogram<Label extends string> {
-  /** Times operations for the series with these labels. Code that runs for each message keeps it. */
-  /** `undefined` for a node without metrics, which then reads no clock for them. */
+  /**
+   * Returns a `Latency` that times operations for the series with these labels. Code on a per-message path should cache
+   * it. Returns `undefined` for a node without metrics, which then need not read the clock.
+   */
   in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Latency | undefined;
 }
 
-/** The number of one series of a gauge. */
+/** The current value of one series of a gauge. */
 export type GaugeReading = Extract<CounterReading, { readonly value: number }>;
 
 /** The names of the labels of a declared gauge. */
@@ -75,10 +81,16 @@ export function declareGauge<Label extends string = never>(name: string, help: s
   };
 }
 
-/** A series has about 2 KB of text. More of them would take the capacity of the counters in `/metrics`. */
+/**
+ * Maximum number of series of one histogram. Each takes about 2 KB of text, so more would crowd the counters out of
+ * `/metrics`.
+ */
 const histogramSeriesMax = 50;
 
-/** Declares a histogram. Its name ends with `_duration_seconds`. The first series that are used have their own labels, and all others share one. */
+/**
+ * Declares a histogram. Its name ends with `_duration_seconds`. The first `histogramSeriesMax` label sets get their own
+ * series, and all others share one.
+ */
 export function declareHistogram<Label extends string = never>(
   name: string,
   help: string,

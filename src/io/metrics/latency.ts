@@ -1,15 +1,16 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { Histogram } from './api.js';
 
-/** In each window, this many operations are all timed. */
+/** Number of operations per window that are all timed. Further ones are sampled. */
 const exactMax = 100;
 const windowMs = 100;
-/** A prime, so that batches of a round size do not always have the same member timed. */
+/** Sampling interval. It is a prime, so that batches of a round size do not always have the same member timed. */
 const sampleEvery = 61;
 
 /**
- * Times operations for one series of a histogram in seconds. Two readings of the clock would be a large part of a local call. So above 1,000
- * operations a second only a sample is timed, and each of those also counts for the ones left out: a burst keeps its share of the quantiles.
+ * Times operations for one series of a histogram in seconds. Two clock reads would be a large share of a local call, so
+ * above 1,000 operations per second only a sample is timed. Each sample is weighted for the skipped operations, so that
+ * a burst keeps its share of the quantiles.
  */
 export class Latency {
   readonly #open: () => Histogram;
@@ -23,7 +24,10 @@ export class Latency {
     this.#open = open;
   }
 
-  /** Returns `undefined` if this operation is not timed. `roughly` only chooses the window, so it may be a cached reading. */
+  /**
+   * Starts timing an operation, or returns `undefined` if it is not sampled. `roughly` only selects the window, so it
+   * may be a cached time.
+   */
   begin(clock: Clock, roughly: MonotonicMs = clock.now()): Timing | undefined {
     if (roughly >= this.#windowEndsAt) {
       this.#windowEndsAt = roughly + windowMs;
@@ -44,7 +48,7 @@ export class Latency {
     const histogram = (this.#histogram ??= this.#open());
     const seconds = durationMs / 1000;
     if (histogram.observeMany !== undefined) return histogram.observeMany(seconds, count);
-    // The histogram of a program takes no weight.
+    // A program's own histogram has no `observeMany`.
     for (let left = count; left > 0; left -= 1) histogram.observe(seconds);
   }
 }
@@ -63,13 +67,13 @@ export class Timing {
     this.#begunAt = clock.now();
   }
 
-  /** Only the first call counts. */
+  /** Records the duration. Only the first call counts. */
   end(): void {
     this.#latency.record(this.#clock.now() - this.#begunAt, this.#weight);
     this.#weight = 0;
   }
 
-  /** Ends when the work settles. Its error stays with the code that awaits it. */
+  /** Calls `end` when `work` settles. Its error is left to the code that awaits it. */
   endAfter(work: Promise<unknown>): void {
     const end = (): void => this.end();
     void work.then(end, end);

@@ -7,7 +7,7 @@ import { noMetrics } from './no-metrics.js';
 
 const updates = new WeakMap<Metrics, Set<() => void>>();
 
-/** Says that these metrics call each of `updatesOf` before they are read. */
+/** Declares that these metrics run the functions of `updatesOf` before they are read. */
 export function updateOnRead(metrics: Metrics): void {
   updates.set(metrics, new Set());
 }
@@ -17,14 +17,17 @@ export function updatesOf(metrics: Metrics): Iterable<() => void> {
   return updates.get(metrics) ?? [];
 }
 
-/** Brings the metrics up to date. Each bridge and each rule has an update of its own, so all of them are too much for one turn. */
+/**
+ * Brings the metrics up to date over several turns of the event loop. Each bridge and rule has its own update, so
+ * together they take too long for one turn.
+ */
 export function updateInTurns({ metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock }): Promise<void> {
   return visitInTurns(clock, updatesOf(metrics), (update) => update());
 }
 
 /**
- * Calls `update` so that no reader of the metrics sees numbers that are older than `ageMaxMs`, and not more often. The node's own metrics call
- * it when they are read, so they cost nothing while nobody looks. Those of a program get it from a timer.
+ * Calls `update` just often enough that no reader sees numbers older than `ageMaxMs`. The node's own metrics call it
+ * when they are read, so they cost nothing while nobody reads them. For a program's metrics, a timer calls it.
  */
 export function keepUpdated(
   { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },

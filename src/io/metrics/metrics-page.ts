@@ -10,25 +10,28 @@ import { shareTurns, type VisitInTurns, visitInTurns } from '../../base/time/tur
 import { readProcessUsage } from './process-usage.js';
 import { usageMetrics } from './usage-metrics.js';
 
-/** The place of a process among those that share one `/metrics`. */
+/** Identifies a process among those that share one `/metrics` page. */
 export interface ProcessShare {
   /** The value of the label `process`. A single process has none. */
   readonly process?: number;
   readonly processes: number;
 }
 
-/** The lines that one process has for one metric. */
+/** The text of one metric from one process: its description (`head`) and its series (`lines`). */
 export interface FamilyLines {
   readonly name: string;
   readonly head: string;
   readonly lines: Uint8Array;
 }
 
-/** Series and descriptions together stay below 1 MB. */
+/** Size limit of all series. Together with `headBytesMax`, it keeps the page below 1 MB. */
 const seriesBytesMax = 850_000;
 const headBytesMax = 100_000;
 
-/** Writes the metrics of this process within its share of the page. The largest metrics lose their newest series, and a gauge counts them. */
+/**
+ * Formats the metrics of this process within its share of the page. If they do not fit, the largest metrics lose their
+ * newest series, and a gauge counts the omitted series.
+ */
 export async function readMetricLines(
   { clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics },
   { process, processes }: ProcessShare,
@@ -36,7 +39,7 @@ export async function readMetricLines(
   if (!(metrics instanceof ProcessMetrics)) return [];
   const label = process === undefined ? '' : `process="${process}"`;
   const visit = shareTurns(clock);
-  // Each bridge has an update of its own, so all of them are too much for one turn.
+  // Each bridge has its own update, so together they take too long for one turn.
   await visit(updatesOf(metrics), (update) => update());
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
@@ -74,7 +77,9 @@ async function writeFamily(
   return { lines: textToBytes(text), skipped };
 }
 
-/** Joins the lines of all processes. Prometheus wants the lines of one metric together, below one description. */
+/**
+ * Merges the lines of all processes. Prometheus requires the lines of one metric to be together, below one description.
+ */
 export async function mergeMetricLines(clock: Clock, all: readonly FamilyLines[]): Promise<Uint8Array> {
   const families = new Map<string, Uint8Array[]>();
   let [bytes, headBytes] = [0, 0];

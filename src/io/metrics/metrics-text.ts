@@ -29,7 +29,7 @@ export type SeriesSample = MetricFamily['series'][number];
 
 /** A family whose series are read one by one. */
 export interface FamilyReader extends Omit<MetricFamily, 'series'> {
-  /** About the size of its text. */
+  /** Approximate size of the family's text. */
   readonly bytes: number;
   readonly series: Iterable<SeriesSample>;
 }
@@ -46,7 +46,7 @@ export function headToText({ name, help, kind }: Omit<MetricFamily, 'series'>): 
   return `# HELP ${name} ${escapeHelp(help)}\n# TYPE ${name} ${kind}\n`;
 }
 
-/** The lines of one series. `first` is one more label, such as `process="1"`. */
+/** Formats the lines of one series. `first` is an extra label to put first, such as `process="1"`. */
 export function seriesToText(name: string, sample: SeriesSample, first = ''): string {
   const own = knownLabels(sample.labels);
   const labels = first === '' ? own : `{${first}${own === '' ? '}' : `,${own.slice(1)}`}`;
@@ -60,10 +60,10 @@ export function seriesToText(name: string, sample: SeriesSample, first = ''): st
   return `${text}${name}_sum${labels} ${toNumber(sample.sum)}\n${name}_count${labels} ${sample.count}\n`;
 }
 
-/** A series keeps its object of labels, so they are escaped only once. */
+/** Cache of formatted labels. A series always uses the same labels object, so they are escaped only once. */
 const labelTexts = new WeakMap<MetricLabels, string>();
 
-/** The labels of a series as they stand behind its name. */
+/** Formats the labels that follow the name of a series, and caches the result. */
 export function knownLabels(labels: MetricLabels): string {
   const known = labelTexts.get(labels);
   if (known !== undefined) return known;

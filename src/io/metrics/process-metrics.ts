@@ -11,23 +11,27 @@ import {
   type SeriesSample,
 } from './metrics-text.js';
 
-/** Options of `ProcessMetrics`. */
 export interface ProcessMetricsOptions {
-  /** The number of series with one name. A series takes about 200 bytes, a histogram 400. @defaultValue 1000 */
+  /**
+   * Maximum number of series with one name. A series takes about 200 bytes, a histogram 400.
+   * @defaultValue 1000
+   */
   readonly seriesMax?: number;
 }
 
 /**
- * Keeps metrics in memory, as a snapshot or as text for Prometheus. A name has one kind and at most `seriesMax` series. Further ones are added up under
- * the label `overflow="true"` and their own `event`, `state` and `reason`, because labels with values from outside could otherwise fill the memory. The same happens to large families when the
- * whole text nears 1 MB.
+ * Stores metrics in memory, and provides them as a snapshot or as text for Prometheus.
+ *
+ * A name has one kind and at most `seriesMax` series, because labels with values from outside could otherwise fill the
+ * memory. Further series are summed under the label `overflow="true"`, which keeps only their `event`, `state` and
+ * `reason`. The same happens to large families when the whole text nears 1 MB.
  */
 export class ProcessMetrics implements Metrics {
   readonly #kinds = new Map<string, MetricFamily['kind']>();
   readonly #counters: SeriesTable<Sum>;
   readonly #gauges: SeriesTable<Sum>;
   readonly #histograms: SeriesTable<Distribution>;
-  /** What each gauge without a series of its own adds to an overflow series, unless that is 0. */
+  /** The non-zero contribution of each overflowed gauge to its overflow series, by name and labels. */
   readonly #shares = new Map<string, { readonly sum: Sum; readonly value: number }>();
 
   constructor(options: ProcessMetricsOptions = {}) {
@@ -39,7 +43,7 @@ export class ProcessMetrics implements Metrics {
       durationBoundsMs.length + 3,
       (name, buckets) => new Distribution(buckets ?? boundsFor(name)),
     );
-    // A derived class may pass the numbers on, and is then never read.
+    // A subclass may forward the numbers elsewhere and never be read, so it gets its updates from a timer.
     if (new.target === ProcessMetrics) updateOnRead(this);
   }
 
@@ -97,7 +101,10 @@ export class ProcessMetrics implements Metrics {
     return families.toSorted((left, right) => (left.name < right.name ? -1 : 1));
   }
 
-  /** All metrics, for a reader that takes several turns. Each value is read when the reader comes to it. */
+  /**
+   * All metrics, for a reader that takes several turns of the event loop. Each value is read when the reader reaches
+   * it.
+   */
   readers(): readonly FamilyReader[] {
     this.#update();
     return [
@@ -136,13 +143,16 @@ export class ProcessMetrics implements Metrics {
     return totals;
   }
 
-  /** The sum of those series of a counter or gauge whose labels count. The caller MUST run `updatesOf` first. */
+  /** Sums the series of a counter or gauge whose labels pass `counts`. The caller MUST run `updatesOf` first. */
   sum(name: string, counts: (labels: MetricLabels) => boolean): number {
     const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];
     return series.reduce((sum, { labels, store }) => sum + (counts(labels) ? store.value : 0), 0);
   }
 
-  /** If these gauges set the series itself, the 0 of a healthy one would hide the failure of another. */
+  /**
+   * Creates a gauge that adds its value to an overflow series. If such gauges set the series directly, the 0 of a
+   * healthy one would hide the failure of another.
+   */
   #createShare(key: string, sum: Sum): Gauge {
     return {
       set: (value) => {
@@ -183,14 +193,17 @@ function distributionToSample({ labels, store }: Series<Distribution>): Histogra
 }
 
 const overflowLabels: MetricLabels = { overflow: 'true' };
-/** Alerts select by these labels. */
+/** The labels that an overflow series retains, because alerts select by them. */
 const keptLabels: ReadonlySet<string> = new Set(['event', 'state', 'reason']);
-/** A program may fill those labels from outside too. Beyond this number, an overflow series keeps none of them. */
+/**
+ * Maximum number of overflow series per family, because a program may also fill the retained labels from outside.
+ * Beyond it, an overflow series retains no labels.
+ */
 const overflowSeriesMax = 50;
-/** About 10 MB. Further gauges are missing from the sums. */
+/** Maximum number of tracked gauge contributions, which take about 10 MB. Further gauges are missing from the sums. */
 const sharesMax = 50_000;
 
-/** The health checks have few series, and no limit may hide one. */
+/** Whether a metric is exempt from all limits. The health checks have few series, and none of them may be hidden. */
 export function isUnlimited(name: string): boolean {
   return name === 'scalebus_health';
 }
@@ -200,7 +213,7 @@ const textBytesMax = 700_000;
 const smallFamilyLines = 30;
 const labelLengthMax = 200;
 
-/** Shared by the tables of all kinds. `bytes` is about the size of their text. */
+/** The limits that the tables of all kinds share. `bytes` is the approximate total size of their text. */
 interface Limits {
   readonly seriesMax: number;
   bytes: number;
@@ -218,7 +231,7 @@ type Buckets = readonly number[] | undefined;
 interface Family<T> {
   readonly name: string;
   readonly help: string;
-  /** Those of the first series, so that all can be added up. */
+  /** The buckets of the first series. All series use them, so that they can be summed. */
   readonly buckets: Buckets;
   readonly byLabels: Map<string, Series<T>>;
   overflows: number;
@@ -373,17 +386,20 @@ const countBounds: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1
 /** Chooses the buckets by the unit at the end of the name. */
 function boundsFor(name: string): readonly number[] {
   if (name.endsWith('_ms')) return durationBoundsMs;
-  // A derived class may not pass on the buckets of a node.
+  // A subclass may not forward the buckets that the node has passed.
   if (/^scalebus_\w+_seconds$/.test(name)) return durationBoundsMs.map((ms) => ms / 1000);
   return name.endsWith('_bytes') ? sizeBoundsBytes : countBounds;
 }
 
-/** The same text for the same labels, in any order. */
+/** Returns a key that is equal for equal labels, in any order. */
 function labelsToKey(labels: MetricLabels): string {
   return JSON.stringify(cutLabels(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
 }
 
-/** Long values with the same beginning share a series. A half of a surrogate pair is replaced as UTF-8 would, so that no series appears twice. */
+/**
+ * Truncates label values, so long values with the same prefix share a series. A lone surrogate is replaced as UTF-8
+ * encoding would, so that no series appears twice.
+ */
 function cutLabels(labels: MetricLabels): [string, string][] {
   return Object.entries<unknown>(labels).map(([name, value]) => [
     name,

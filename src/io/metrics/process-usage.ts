@@ -2,14 +2,14 @@ import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { usageMetrics } from './usage-metrics.js';
 
-/** What a process uses. */
+/** The resource usage of a process. */
 export interface ProcessUsage {
   readonly memoryBytes: number;
   readonly cpuMs: number;
   readonly upMs: number;
 }
 
-/** One figure of the process, for `/metrics`. */
+/** One measurement of the process, for `/metrics`. */
 export interface ProcessFigure {
   readonly kind: 'counter' | 'gauge';
   readonly name: string;
@@ -17,7 +17,7 @@ export interface ProcessFigure {
   readonly value: number;
 }
 
-/** What this process uses of its machine. It is read only when somebody asks. */
+/** Reads the CPU and memory usage of this process. It is called only on demand. */
 export function readProcessUsage(): readonly ProcessFigure[] {
   const { user, system } = process.cpuUsage();
   const heap = getHeapStatistics();

@@ -1,7 +1,9 @@
 import type { Logger } from '../../base/logger.js';
 import type { MetricLabels, Metrics } from './api.js';
 
-/** Passes counts to the metrics of a program. What they throw is logged and disturbs no event or call. */
+/**
+ * Wraps the `Metrics` of a program, so that an error thrown by them is logged and does not affect any event or call.
+ */
 export function protectMetrics(given: Metrics, logger: Pick<Logger, 'error'>): Metrics {
   const attempt = <T>(name: string, run: () => T): T | undefined => {
     try {
@@ -11,7 +13,7 @@ export function protectMetrics(given: Metrics, logger: Pick<Logger, 'error'>): M
       return undefined;
     }
   };
-  // Earlier releases made no histogram, so a program may have a stub that always throws. It must not fill the log.
+  // Earlier releases created no histograms, so a program may have a stub that always throws. Log it only once.
   const broken = new Set<string>();
   const attemptUntilBroken = <T>(name: string, run: () => T): T | undefined => {
     try {
