@@ -5,7 +5,7 @@ export const usageMetrics = {
   /** `commit` is empty if the build does not know it. */
   build: declareGauge<'version' | 'commit'>('scalebus_build_info', 'Always 1, with the version of scalebus as labels'),
   cpu: declareCounter('scalebus_process_cpu_ms_total', 'CPU time of all threads'),
-  /** At 1,000 ms a second, the node can do no more. */
+  /** At 1,000 ms a second, the event loop is saturated. */
   busy: declareCounter('scalebus_process_busy_ms_total', 'Time that the event loop was busy'),
   memory: declareGauge('scalebus_process_memory_bytes', 'Resident memory'),
   heap: declareGauge('scalebus_process_heap_bytes', 'The used part of the JavaScript heap'),

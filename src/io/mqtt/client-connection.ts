@@ -4,19 +4,26 @@ import type { Connection, ConnectionHandlers } from '../transport/connections.js
 import { type ClientEffects, type ClientLimits, ClientMachine } from './machine/client/client-machine.js';
 import type { ClientLogin } from './machine/client/client-packets.js';
 
-/** Who uses an MQTT client. */
+/** Callbacks of the code that uses a `ClientConnection`. */
 export interface ClientOwner<Token> extends ClientEffects<Token>, Pick<ConnectionHandlers, 'onClosed'> {
-  /** Bytes were read or sent, or time has passed. The owner publishes what it can, and then MUST call `flush`. */
+  /**
+   * Called after bytes were read, the socket drained, or a timer fired. The owner publishes what it can, and then MUST
+   * call `flush`.
+   */
   proceed(readBytes: number): void;
 }
 
-/** An MQTT client on a connection. Its owner calls `machine` to publish and to subscribe, and then `flush`. */
+/**
+ * Drives a `ClientMachine` over a connection. The owner publishes and subscribes through `machine`, and then calls
+ * `flush`.
+ */
 export class ClientConnection<Token> {
   readonly machine: ClientMachine<Token>;
   readonly #clock: Clock;
   readonly #connection: Connection;
   readonly #owner: ClientOwner<Token>;
   readonly #alarm: Alarm;
+  /** The `isBusy` argument of the last `flush`. While it is true, the response timeout does not run. */
   #isBusy = false;
   #isPaused = false;
   #isEnded = false;
@@ -31,11 +38,11 @@ export class ClientConnection<Token> {
     this.#connection = connection;
     this.#owner = owner;
     this.machine = new ClientMachine(clock.now(), settings.login, settings, owner);
-    // After the turn: if this process was busy, the answer may be waiting to be read.
+    // Tick after the I/O of this event loop turn: if the process was busy, the response may be waiting in the socket.
     this.#alarm = new Alarm(clock, () => clock.afterTurn(() => this.#tick()));
   }
 
-  /** Sends CONNECT, and begins to read. */
+  /** Sends CONNECT and starts reading. */
   start(): void {
     const owner = this.#owner;
     this.#connection.listen({
@@ -54,8 +61,8 @@ export class ClientConnection<Token> {
   }
 
   /**
-   * Sends what the machine has written. Nothing is read while the owner `isBusy` with earlier messages, or while the connection `isFull`. Only a
-   * busy owner excuses the silence of the server.
+   * Sends the machine's pending output. Reading is paused while the owner is busy with earlier messages (`isBusy`) or
+   * the write buffer is full (`isFull`). Only `isBusy` suspends the response timeout.
    */
   flush(isBusy = false, isFull = false): void {
     const bytes = this.machine.takeOutput();
@@ -68,7 +75,7 @@ export class ClientConnection<Token> {
     else this.#connection.resume();
   }
 
-  /** Closes the connection after its last bytes. Without `machine.disconnect` before, the server publishes the will. */
+  /** Flushes and closes the connection. Unless `machine.disconnect` was called first, the server publishes the will. */
   end(): void {
     this.#isEnded = true;
     this.#alarm.stop();

@@ -1,71 +1,90 @@
 import type { PeerCertificate } from '../transport/connections.js';
 
 /**
- * Takes MQTT clients as packets. It reads and writes the packets itself and keeps every rule of the protocol, such as a broker does. The listener cuts the
- * bytes into packets and limits connections, time and memory.
+ * Serves MQTT clients at the packet level, as a broker does: it parses and writes packets and enforces the protocol.
+ * The listener splits the byte stream into packets, and limits connections, time and memory.
  */
 export interface PacketOwner {
   /**
-   * The first packet of a connection. The owner MUST call `admit`, `end` or `destroy`, now or later. Nothing more is read before `proceed`.
-   * `packet` is valid only during the call.
+   * Called with the first packet of a connection. The owner MUST call `admit`, `end` or `destroy`, now or later.
+   * Reading is paused until `proceed`. `packet` is valid only during the call.
    */
   onConnect(packet: Uint8Array, connection: PacketConnection): PacketHandlers;
 }
 
-/** One client's connection, as packets. */
+/** The packet-level connection of one client. */
 export interface PacketConnection {
   /** The client's network address. */
   readonly remote: string;
-  /** The kind of its listener, as in a URL: `mqtt`, `mqtts`, `ws`, `wss` or `unix`. */
+  /** The URL scheme of the listener: `mqtt`, `mqtts`, `ws`, `wss` or `unix`. */
   readonly scheme: string;
   readonly certificate: PeerCertificate | undefined;
   /** True when nothing can be sent any more. */
   readonly closed: boolean;
-  /** More bytes wait for the client than the listener allows. `onDrain` follows when they are sent. */
+  /**
+   * True while more bytes are buffered for the client than the listener allows. `onDrain` is called once they are sent.
+   */
   readonly isFull: boolean;
-  /** Packets have come that the owner has not got yet. They outlast the connection for a limited time. */
+  /** True if received packets have not been passed to the owner yet. They outlive the connection for a limited time. */
   readonly hasBacklog: boolean;
-  /** The client has closed its side. On a busy node, `closed` can follow much later. */
+  /** True if the client has closed its side. On a busy node, `closed` can become true much later. */
   readonly wasClosedByPeer?: boolean;
-  /** The client is known: the time limit for that ends, and `limits` count from now on. */
+  /** Marks the client as authenticated. The login timeout is cancelled, and `limits` apply from now on. */
   admit(limits: PacketLimits): void;
-  /** Reads on after `onConnect`, or after `onPacket` has returned `wait`. */
+  /** Resumes reading after `onConnect`, or after `onPacket` has returned `wait`. */
   proceed(): void;
-  /** Silence does not count while the owner holds a packet back. Many clients time their next ping from its answer. */
+  /**
+   * Suspends the idle timeout while the owner delays a packet. Many clients schedule their next ping only when they get
+   * the response.
+   */
   excuseSilence(isExcused: boolean): void;
-  /** Sends a packet, or its next part. Its bytes MUST NOT be changed later. All packets of one turn of the event loop leave in one write. */
+  /**
+   * Sends a packet, or its next part. The bytes MUST NOT be modified afterwards. All packets of one event loop turn are
+   * sent in one write.
+   */
   send(packet: Uint8Array): void;
-  /** Gives up the backlog, except for a DISCONNECT, which decides about the will. If the client has not hung up, the owner MUST close the connection next. */
+  /**
+   * Discards the backlog, except for a DISCONNECT, which decides whether the will is published. Unless the client has
+   * hung up, the owner MUST close the connection next.
+   */
   dropBacklog(): void;
-  /** Sends all packets, then closes the connection. */
+  /** Sends all buffered packets, then closes the connection. */
   end(): void;
-  /** Closes the connection at once. */
+  /** Closes the connection immediately. */
   destroy(): void;
 }
 
 /** Limits of an admitted client. */
 export interface PacketLimits {
-  /** Longest time without a packet, in milliseconds. */
+  /** Idle timeout: the longest time without a packet, in milliseconds. */
   readonly silenceMs: number;
-  /** The client does not know the size limit: packets above it reach `onLarge`, and the connection stays. */
+  /**
+   * If true, oversized packets go to `onLarge` and the connection stays open. For clients that cannot know the size
+   * limit.
+   */
   readonly keepsLarge: boolean;
 }
 
-/** Handlers for what happens on the connection. None of them may throw. */
+/** Handlers for the events of a connection. None of them may throw. */
 export interface PacketHandlers {
-  /** A whole packet with its header, valid only during the call. After `wait`, `proceed` continues; after `stop` nothing more is read. */
+  /**
+   * Receives a complete packet with its header, valid only during the call. Return `wait` to pause until `proceed`, or
+   * `stop` to stop reading permanently.
+   */
   onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop';
-  /** The beginning of a packet above the size limit, after all of it has passed. */
+  /** Receives the first bytes of an oversized packet, after the rest has been read and discarded. */
   onLarge(start: Uint8Array): 'more' | 'stop';
-  /** The bytes are no packets, or a packet is too large. The owner MUST close the connection. */
+  /** Called when the framing is malformed or a packet is too large. The owner MUST close the connection. */
   onFault(fault: 'malformed' | 'too-large'): void;
-  /** Nothing came for `silenceMs`. The owner MUST close the connection. */
+  /** Called when nothing was received for `silenceMs`. The owner MUST close the connection. */
   onSilence(): void;
   onDrain(): void;
-  /** The connection has ended behind a backlog. Its packets still come, and then `onClosed`. */
+  /**
+   * Called when the connection ends while there is a backlog. The backlog is still delivered, followed by `onClosed`.
+   */
   onHangUp?(): void;
-  /** A message of the backlog is given up. */
+  /** Called when a message in the backlog is dropped. */
   onDropped?(): void;
-  /** The connection has ended. Called once, and last. */
+  /** Called when the connection has ended: exactly once, and after all other handlers. */
   onClosed(): void;
 }

@@ -1,27 +1,34 @@
 import { AsyncResource, executionAsyncId } from 'node:async_hooks';
 
-/** The stores of all `AsyncLocalStorage`s at one moment. */
+/** A snapshot of the stores of all `AsyncLocalStorage` instances. */
 export type AsyncContext = Pick<AsyncResource, 'runInAsyncScope'>;
 
-/** Keeps the current context for work that somebody else will start. Much cheaper than `AsyncLocalStorage.snapshot`. */
+/**
+ * Captures the current context for work that other code will start later. Much cheaper than
+ * `AsyncLocalStorage.snapshot`.
+ */
 export function captureContext(): AsyncContext {
-  // With a number in place of the options, this takes half the time.
+  // Passing the trigger id instead of an options object halves the cost.
   return new AsyncResource('scalebus', executionAsyncId());
 }
 
-/** The context in which this module was loaded. No node runs then, so it belongs to no call. */
+/** The context in which this module was loaded. No node was running yet, so it belongs to no request. */
 const outside = captureContext();
 
 /**
- * Before Node.js 24, `enterWith` writes its store into the running resource. An object that inherits from `outside` keeps such a store to itself,
- * as a new resource does, but calls no asynchronous hook.
+ * A cheap substitute for a new `AsyncResource`. Before Node.js 24, `enterWith` writes its store into the running
+ * resource. An object that inherits from `outside` isolates such a store as a new resource would, but triggers no async
+ * hooks.
  */
 class DerivedContext {
   declare readonly runInAsyncScope: AsyncContext['runInAsyncScope'];
 }
 Object.setPrototypeOf(DerivedContext.prototype, outside);
 
-/** False in a runtime whose resources have private fields, which no object inherits. */
+/**
+ * Whether `DerivedContext` works. It does not if the runtime's `AsyncResource` has private fields, which are not
+ * inherited.
+ */
 function canDerive(): boolean {
   try {
     return new DerivedContext().runInAsyncScope(() => true);
@@ -32,12 +39,18 @@ function canDerive(): boolean {
 
 const isDerivable = canDerive();
 
-/** A new context that belongs to no request. It is cheap enough for each call and event from a link. */
+/**
+ * Creates a context that belongs to no request. It is cheap enough to use for each call and event that arrives on a
+ * link.
+ */
 export function createEmptyContext(): AsyncContext {
   return isDerivable ? new DerivedContext() : outside.runInAsyncScope(captureContext);
 }
 
-/** Runs work that belongs to no request. Each run has a context of its own, so that `enterWith` cannot reach the next. */
+/**
+ * Runs work that belongs to no request. Each run gets its own context, so that `enterWith` cannot leak into the next
+ * run.
+ */
 export function runOutside<T>(work: () => T): T {
   return createEmptyContext().runInAsyncScope(work);
 }

@@ -2,7 +2,7 @@ import { SmallMap } from '../../../base/collections/small-map.js';
 
 type Value = object | string | number;
 
-/** A node of the tree. Most have no children, or one. */
+/** One level of a filter. Most nodes have at most one child. */
 class TreeNode<T extends Value> {
   children: SmallMap<string, TreeNode<T>> | undefined;
   /** The values of filters that end here. */
@@ -15,11 +15,14 @@ class TreeNode<T extends Value> {
   }
 }
 
-/** Topic filters with their values. Finding the values for a topic takes time for its levels and their wildcards, not for all filters. */
+/**
+ * A trie that maps topic filters to values. The cost of a match depends on the topic's levels and the wildcards on its
+ * path, not on the number of filters.
+ */
 export class FilterTree<T extends Value> {
   readonly #root = new TreeNode<T>();
 
-  /** Adds a value to a valid filter. */
+  /** Adds a value under a filter, which must be valid. */
   add(filter: string, value: T): void {
     const { levels, isRest } = splitFilter(filter);
     let node = this.#root;
@@ -73,7 +76,7 @@ function walk<T extends Value>(
   at: number,
   found: (values: Iterable<T>) => void,
 ): void {
-  // A wildcard at the beginning does not match `$SYS` and the like (4.7.2).
+  // A wildcard in the first level does not match topics that begin with `$`, such as `$SYS` (4.7.2).
   const isHidden = at === 0 && topic[0]?.startsWith('$') === true;
   if (node.restValues !== undefined && !isHidden) found(node.restValues.keys());
   const level = topic[at];

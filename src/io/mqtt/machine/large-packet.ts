@@ -1,4 +1,7 @@
-/** A packet above the size limit. Its bytes are discarded as they arrive; only its beginning is kept, so that it can be answered. */
+/**
+ * Skips an oversized packet. Its bytes are discarded as they arrive, except for a prefix that is needed to respond to
+ * it.
+ */
 export class LargePacket {
   readonly #start: Uint8Array;
   #kept = 0;
@@ -19,7 +22,7 @@ export class LargePacket {
     return this.#start;
   }
 
-  /** Takes the next bytes of the packet; returns how many of them belong to it. */
+  /** Consumes input. Returns how many of the bytes belong to this packet. */
   push(bytes: Uint8Array): number {
     const used = Math.min(bytes.length, this.#left);
     const kept = Math.min(used, this.#start.length - this.#kept);
@@ -30,5 +33,5 @@ export class LargePacket {
   }
 }
 
-/** A topic has at most 1,024 characters of up to three bytes. */
+/** Size of the stored prefix. It must hold a topic, which has at most 1,024 characters of up to three bytes each. */
 const startBytesMax = 4096;

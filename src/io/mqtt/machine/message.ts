@@ -1,35 +1,34 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { MessageProperties, Qos } from './packets.js';
 
-/** What a message is made of. */
 export interface MessageFields {
   readonly topic: string;
-  /** MUST NOT change any more: all subscribers share it. */
+  /** The payload MUST NOT be modified, because all subscribers share it. */
   readonly payload: Uint8Array;
   readonly qos: Qos;
   readonly retain: boolean;
   readonly properties?: MessageProperties | undefined;
-  /** The message is not delivered later than this. */
+  /** Time from which the message is no longer delivered. */
   readonly expiresAt?: MonotonicMs | undefined;
-  /** The client that published it; empty for a program. */
+  /** Id of the client that published the message. Empty if a program published it. */
   readonly publisher?: string;
-  /** The user whose quota counts it while it is retained. */
+  /** The user whose quota is charged while the message is retained. */
   readonly retainer?: string | undefined;
 }
 
-/** One message of a topic. The sessions that wait for it share one object. */
+/** A published MQTT message. All sessions that queue it share one instance. */
 export class Message {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly qos: Qos;
   readonly retain: boolean;
   readonly properties: MessageProperties | undefined;
-  /** About their size in a packet. */
+  /** Approximate encoded size of `properties`. */
   readonly propertyBytes: number;
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
   readonly retainer: string | undefined;
-  /** The bytes that its subscribers share, when there are several; see `write-publish.ts`. */
+  /** Cache of encoded PUBLISH packets, set only if the message has several subscribers. See `write-publish.ts`. */
   templates: (Uint8Array | undefined)[] | undefined;
 
   constructor(fields: MessageFields) {
@@ -44,7 +43,7 @@ export class Message {
     this.retainer = fields.retainer;
   }
 
-  /** What it counts for a quota while it is kept. */
+  /** Size that is charged to a quota while the message is retained or queued. */
   get keptBytes(): number {
     return this.topic.length + this.payload.length + this.propertyBytes;
   }
@@ -54,7 +53,9 @@ export class Message {
   }
 }
 
-/** The identifier and the two lengths of a user property, so that an empty one counts too. */
+/**
+ * Encoding overhead of a user property: its identifier and two lengths. Counting it gives an empty property a cost too.
+ */
 const pairBytes = 5;
 
 function countBytes({ contentType, responseTopic, correlationData, userProperties = [] }: MessageProperties): number {

@@ -1,26 +1,33 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import { LargePacket } from './large-packet.js';
 
-/** What the receiver of a packet wants: `more` packets, to `wait` until `proceed`, or to `stop` for good. */
+/** Returned by the packet callback: deliver `more` packets, `wait` until `proceed` is called, or `stop` permanently. */
 export type FrameAnswer = 'more' | 'wait' | 'stop';
 
-/** The state of the framer after some bytes. After `malformed` and `too-large` it cannot be used any more. */
+/**
+ * State of the framer after it has consumed input. After `malformed` or `too-large` the framer must not be used again.
+ */
 export type FrameOutcome = 'more' | 'waiting' | 'stopped' | 'malformed' | 'too-large';
 
 /**
- * Cuts a stream of bytes into whole MQTT packets (MQTT 3.1.1 and 5, section 2.1: one byte of type and flags, the length in one to
- * four bytes, the rest). The length is checked as soon as the header is there, before anything is stored. Memory grows with the bytes that
- * arrive, so a large length alone costs nothing. While the framer waits it stores further bytes; the paused connection limits them.
+ * Splits a byte stream into MQTT packets (MQTT 3.1.1 and 5, section 2.1: one byte of type and flags, a length of one to
+ * four bytes, then the body).
+ *
+ * The length is checked as soon as the header is complete, before the body is buffered. The buffer grows only with the
+ * bytes received, so announcing a large length allocates nothing. In the `waiting` state all input is buffered; the
+ * caller bounds it by pausing the connection.
  */
 export class PacketFramer {
   /** Largest accepted length of a packet, without its header. */
   bytesMax: number;
   /**
-   * Called for each packet above `bytesMax`, with its beginning, once all of it has arrived. Its other bytes are not stored. Without this function such a
-   * packet is a fault.
+   * Called with the first bytes of each packet above `bytesMax`, once the rest has been read and discarded. If
+   * undefined, such a packet is a `too-large` error.
    */
   onLarge: ((start: Uint8Array) => FrameAnswer) | undefined;
+  /** The oversized packet that is being skipped, if any. */
   #large: LargePacket | undefined;
+  /** Input buffer. The bytes from `#start` to `#end` have not been delivered yet. */
   #held: Uint8Array = emptyBytes;
   #start = 0;
   #end = 0;
@@ -30,12 +37,14 @@ export class PacketFramer {
     this.bytesMax = bytesMax;
   }
 
-  /** Bytes that are stored for an incomplete packet. */
+  /** Number of buffered bytes that have not been delivered yet. */
   get heldBytes(): number {
     return this.#end - this.#start;
   }
 
-  /** Adds bytes and calls `take` for each whole packet. All bytes are valid only during the call. */
+  /**
+   * Consumes input and calls `take` for each complete packet. The input and the packets are valid only during the call.
+   */
   push(bytes: Uint8Array, take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
     if (this.#large !== undefined) {
       const used = this.#large.push(bytes);
@@ -63,7 +72,7 @@ export class PacketFramer {
     return this.#cutHeld(take);
   }
 
-  /** Forgets the stored bytes. */
+  /** Discards the buffered bytes. */
   clear(): void {
     this.#held = emptyBytes;
     this.#start = 0;
@@ -82,7 +91,10 @@ export class PacketFramer {
     return this.#waits ? 'waiting' : 'more';
   }
 
-  /** Returns the offset of the first byte that was not used, or why no more packets can be read. */
+  /**
+   * Delivers the complete packets in a range. Returns the offset of the first unconsumed byte, or the reason why
+   * framing has ended.
+   */
   #cut(
     bytes: Uint8Array,
     start: number,
@@ -103,7 +115,7 @@ export class PacketFramer {
         continue;
       }
       if (size > end - at) return at;
-      // A single packet needs no view of its own.
+      // Avoid allocating a view if the input is exactly one packet.
       const answer = take(size === bytes.length ? bytes : bytes.subarray(at, at + size));
       at += size;
       if (answer === 'stop') return 'stopped';
@@ -152,7 +164,7 @@ function packetSize(bytes: Uint8Array, at: number, end: number): number | 'malfo
   return 'malformed';
 }
 
-/** The size of a complete header. */
+/** The size of the fixed header at `at`, which must be complete. */
 function headerSize(bytes: Uint8Array, at: number): number {
   let size = 2;
   while ((bytes[at + size - 1] ?? 0) >= 0x80) size += 1;

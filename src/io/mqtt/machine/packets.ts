@@ -4,12 +4,12 @@ export type MqttLevel = 3 | 4 | 5;
 /** Quality of service: 0 at most once, 1 at least once, 2 exactly once. */
 export type Qos = 0 | 1 | 2;
 
-/** One user property. Their order counts, and a name may appear several times. */
+/** One user property. Order is significant, and a name may appear several times. */
 export type UserProperty = readonly [name: string, value: string];
 
 /** The properties of a message that travel from the publisher to the subscribers unchanged (MQTT 5, 3.3.2.3). */
 export interface MessageProperties {
-  /** 1: the payload is UTF-8 text. */
+  /** Payload Format Indicator. 1 means that the payload is UTF-8. */
   readonly payloadFormat?: number;
   readonly contentType?: string;
   readonly responseTopic?: string;
@@ -43,7 +43,7 @@ export interface Properties extends MessageProperties {
   readonly sharedAvailable?: number;
 }
 
-/** The message that a client leaves for the case that it disappears. */
+/** The will: a message that the server publishes if the client disconnects abnormally. */
 export interface WillFields {
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -52,14 +52,13 @@ export interface WillFields {
   readonly properties: Properties;
 }
 
-/** CONNECT. */
 export interface ConnectPacket {
   readonly kind: 'connect';
   readonly level: MqttLevel;
-  /** Another broker, which has set the highest bit of the level as mosquitto does. */
+  /** True if the client is another broker that has set the highest bit of the protocol level, as mosquitto does. */
   readonly isBridge?: boolean;
   readonly cleanStart: boolean;
-  /** In seconds; 0 is none. */
+  /** Keep-alive interval in seconds. 0 disables it. */
   readonly keepAlive: number;
   readonly clientId: string;
   readonly will: WillFields | undefined;
@@ -76,7 +75,7 @@ export interface PublishPacket {
   readonly qos: Qos;
   readonly dup: boolean;
   readonly retain: boolean;
-  /** 0 for QoS 0. */
+  /** Packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
   readonly properties: Properties;
 }
@@ -98,7 +97,6 @@ export interface SubscribeFilter {
   readonly retainHandling: 0 | 1 | 2;
 }
 
-/** SUBSCRIBE. */
 export interface SubscribePacket {
   readonly kind: 'subscribe';
   readonly packetId: number;
@@ -106,14 +104,12 @@ export interface SubscribePacket {
   readonly properties: Properties;
 }
 
-/** UNSUBSCRIBE. */
 export interface UnsubscribePacket {
   readonly kind: 'unsubscribe';
   readonly packetId: number;
   readonly filters: readonly string[];
 }
 
-/** PINGREQ. */
 export interface PingPacket {
   readonly kind: 'pingreq';
 }
@@ -134,5 +130,5 @@ export type ClientPacket =
   | PingPacket
   | ReasonPacket;
 
-/** No properties; shared. */
+/** Shared instance for packets without properties. */
 export const noProperties: Properties = Object.freeze({});

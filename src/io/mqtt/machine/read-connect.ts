@@ -4,7 +4,10 @@ import { isComplete, isIntact, openBody, readBinary, readText } from './read-fie
 import type { PacketFault } from './read-packet.js';
 import { readProperties } from './read-properties.js';
 
-/** What a first packet is: a CONNECT, a fault that an MQTT 5 client gets in a CONNACK, or an unknown version. */
+/**
+ * Result of parsing the first packet: a CONNECT, or a refusal. A refusal has the protocol level in which to respond,
+ * and a packet error or `version` for an unsupported protocol level.
+ */
 export type ConnectResult =
   | ConnectPacket
   | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketFault | 'version' };
@@ -17,7 +20,7 @@ export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
   const given = reader.u8();
   if (!isIntact(reader) || (name !== 'MQTT' && name !== 'MQIsdp')) return refuse(4, 'malformed');
   const level = findLevel(name, given);
-  // A client of a later version reads the CONNACK of MQTT 5.
+  // A client of a later protocol version can be expected to understand an MQTT 5 CONNACK.
   if (level === undefined) return refuse(name === 'MQTT' && given > 5 && given < 0x80 ? 5 : 4, 'version');
   const packet = readBody(reader, level);
   if (typeof packet === 'string') return refuse(level, packet);
@@ -28,7 +31,9 @@ function refuse(level: MqttLevel, fault: PacketFault | 'version'): ConnectResult
   return { kind: 'refused', level, fault };
 }
 
-/** A bridge of mosquitto sets the highest bit. */
+/**
+ * Returns the protocol level, if it is supported. Levels 3 and 4 may have the highest bit set, as mosquitto bridges do.
+ */
 function findLevel(name: string, given: number): MqttLevel | undefined {
   const level = given & 0x7f;
   if (name === 'MQIsdp') return level === 3 ? 3 : undefined;
@@ -62,7 +67,10 @@ function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketF
   };
 }
 
-/** Reserved bit, will flags without a will, and a password without a user name (3.1.2). */
+/**
+ * Checks the connect flags (3.1.2). Rejects the reserved bit, will QoS 3, will flags without a will, and before MQTT 5
+ * a password without a user name.
+ */
 function areFlagsValid(flags: number, level: MqttLevel): boolean {
   if ((flags & 1) !== 0 || (flags & 0x18) === 0x18) return false;
   if ((flags & 4) === 0 && (flags & 0x38) !== 0) return false;

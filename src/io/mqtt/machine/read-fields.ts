@@ -4,14 +4,19 @@ import { bytesToText, createTextDecoder } from '../../../base/text.js';
 
 const decoder = createTextDecoder('utf-8');
 
-/** Reading is synchronous, so only the newest reader is in use. */
+/**
+ * The most recently opened reader, if it is lenient. One variable suffices: parsing is synchronous, so only the newest
+ * reader is in use.
+ */
 let lenientReader: ByteReader | undefined;
 
 /**
- * Returns a reader behind the header of a packet, which has failed if the length has more bytes than it needs (1.5.5).
+ * Returns a reader positioned after the fixed header. In strict mode, the reader is marked as failed if the length is
+ * not minimally encoded (1.5.5).
  *
- * @param lenient - Takes what devices get wrong without harm: long forms of lengths, bytes after the end, properties of other packets, and ill-formed
- * texts. Those have U+FFFD or NUL then, so the caller MUST check each text that it uses.
+ * @param lenient - Tolerates harmless mistakes of devices: non-minimal lengths, trailing bytes, properties of other
+ * packet types, and ill-formed strings. Such strings contain U+FFFD or NUL, so the caller MUST validate each string
+ * that it uses.
  */
 export function openBody(bytes: Uint8Array, lenient = false): ByteReader {
   let at = 1;
@@ -27,23 +32,26 @@ export function isLenient(reader: ByteReader): boolean {
   return reader === lenientReader;
 }
 
-/** Whether a packet was read without a fault, and to its end. */
+/** Whether the packet was read without an error and has no trailing bytes. A lenient reader allows trailing bytes. */
 export function isComplete(reader: ByteReader): boolean {
   return reader.ok && (reader.remaining === 0 || isLenient(reader));
 }
 
 /**
- * Reads a text with its length in two bytes (MQTT 5, 1.5.4). Ill-formed UTF-8 and the character NUL are malformed, so `reader.ok` becomes
- * false.
+ * Reads a string with a two-byte length prefix (MQTT 5, 1.5.4). Unless the reader is lenient, ill-formed UTF-8 or a NUL
+ * character sets `reader.ok` to false.
  */
 export function readText(reader: ByteReader): string {
   return bytesToStrictText(reader.bytes(reader.u16()), reader);
 }
 
-/** ASCII topics of recent messages, by a hash of their bytes. A text that was used before is faster in every later look-up. */
+/**
+ * Cache of recent ASCII topics, indexed by a hash of their bytes. Reusing the same string object makes later map
+ * lookups faster.
+ */
 const recentTopics: string[] = Array.from({ length: 4096 }, () => '');
 
-/** Like `readText`, for the topic of a message. */
+/** Like `readText`, but returns the cached string for a recently seen topic. */
 export function readTopic(reader: ByteReader): string {
   const bytes = reader.bytes(reader.u16());
   const place = hashBytes(bytes) & (recentTopics.length - 1);
@@ -85,9 +93,12 @@ function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
   }
 }
 
-/** Shorter texts are faster to read without the decoder. */
+/** ASCII strings up to this length are faster to decode without `TextDecoder`. */
 const shortTextBytes = 40;
-/** V8 keeps a longer text that grows by characters as a chain, with 32 bytes for each of them. */
+/**
+ * Longest string that is built by appending characters. V8 would store a longer one as a rope, at 32 bytes per
+ * character.
+ */
 const joinedTextBytes = 12;
 
 function isPlainAscii(bytes: Uint8Array): boolean {
@@ -98,7 +109,9 @@ function isPlainAscii(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** Whether everything so far could be read. Reading changes that, which TypeScript cannot see. */
+/**
+ * Returns `reader.ok`. A function call prevents TypeScript from narrowing the property, which every read can change.
+ */
 export function isIntact(reader: ByteReader): boolean {
   return reader.ok;
 }
@@ -113,13 +126,16 @@ export function isText(bytes: Uint8Array): boolean {
   }
 }
 
-/** Reads bytes with their length in two bytes, and copies them. */
+/** Reads binary data with a two-byte length prefix, and returns a copy. */
 export function readBinary(reader: ByteReader): Uint8Array {
   const length = reader.u16();
   return length === 0 ? emptyBytes : reader.bytes(length).slice();
 }
 
-/** Reads a Variable Byte Integer (1.5.5): at most four bytes, and no more of them than the number needs. */
+/**
+ * Reads a Variable Byte Integer (1.5.5) of at most four bytes. Unless the reader is lenient, the encoding must be
+ * minimal.
+ */
 export function readVariable(reader: ByteReader): number {
   let value = 0;
   let scale = 1;

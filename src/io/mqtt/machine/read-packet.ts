@@ -13,12 +13,13 @@ import {
 import { isComplete, isIntact, isLenient, isText, openBody, readText, readTopic } from './read-fields.js';
 import { type PropertyPlace, readProperties } from './read-properties.js';
 
-/** Why a packet is refused: `malformed` (0x81), or it is well formed and breaks a rule (0x82). */
+/** Why a packet is rejected: it is `malformed` (0x81), or it is well formed but violates the protocol (0x82). */
 export type PacketFault = 'malformed' | 'protocol-error';
 
 /**
- * Reads one whole packet of an admitted client, with its header. Everything is checked that the standard asks a server to check in the packet
- * itself. Texts are copied; payloads share memory with `bytes`. See `openBody` for `lenient`. More than `filtersMax` filters are a protocol error.
+ * Parses one complete packet, including its header, from an admitted client. Performs all checks that the standard
+ * requires of a server on the packet itself. Strings are copied; payloads share memory with `bytes`. See `openBody` for
+ * `lenient`. More than `filtersMax` filters are a protocol error.
  */
 export function readPacket(
   bytes: Uint8Array,
@@ -31,7 +32,7 @@ export function readPacket(
   if (!isIntact(reader)) return 'malformed';
   const type = head >> 4;
   if (type === 3) return readPublish(head, reader, level);
-  // All other packets have fixed flags (2.1.3). MQTT 3.1 sets DUP when it repeats one.
+  // All other packets have fixed flags (2.1.3), except that MQTT 3.1 sets DUP on a retransmission.
   if ((head & (level === 3 ? 0x07 : 0x0f)) !== (fixedFlags[type] ?? 0)) return 'malformed';
   const acknowledge = acknowledgeKinds[type - 4];
   return acknowledge === undefined
@@ -39,7 +40,7 @@ export function readPacket(
     : readAcknowledgement(reader, acknowledge, level);
 }
 
-/** PUBREL, SUBSCRIBE and UNSUBSCRIBE; all others have 0. */
+/** Required header flags by packet type, for PUBREL, SUBSCRIBE and UNSUBSCRIBE. All other types require 0. */
 const fixedFlags: Readonly<Record<number, number>> = { 6: 2, 8: 2, 10: 2 };
 
 function readRequest(
@@ -53,7 +54,7 @@ function readRequest(
   if (type === 12) return isComplete(reader) ? { kind: 'pingreq' } : 'malformed';
   if (type === 14) return readReason(reader, 'disconnect', level);
   if (type === 15 && level === 5) return readReason(reader, 'auth', level);
-  // A second CONNECT, and packets that only servers send.
+  // Reserved types are malformed. A second CONNECT, or a packet that only servers send, is a protocol error.
   return type === 0 || type === 15 ? 'malformed' : 'protocol-error';
 }
 
@@ -79,7 +80,7 @@ function readPublish(head: number, reader: ByteReader, level: MqttLevel): Publis
   return { kind: 'publish', topic, payload, qos: toQos(qos), dup, retain: (head & 1) === 1, packetId, properties };
 }
 
-/** Whether the payload is what its Payload Format Indicator says (3.3.2.3.2). */
+/** Whether the payload matches its Payload Format Indicator (3.3.2.3.2). */
 export function isPayloadAsSaid({ properties, payload }: Pick<PublishPacket, 'properties' | 'payload'>): boolean {
   return properties.payloadFormat !== 1 || isText(payload);
 }
@@ -100,7 +101,7 @@ function readAcknowledgement(
   return packetId === 0 && !isLenient(reader) ? 'protocol-error' : { kind, packetId, code };
 }
 
-/** Properties that a packet may leave out together with their length. */
+/** Reads properties that may be omitted entirely, including their length. */
 function readOptional(reader: ByteReader, place: PropertyPlace): Properties | PacketFault {
   return reader.remaining === 0 ? noProperties : readProperties(reader, place);
 }
@@ -129,7 +130,7 @@ function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number)
   return { kind: 'subscribe', packetId, filters, properties };
 }
 
-/** The options of a subscription (3.8.3.1). MQTT 3.1.1 has only the quality of service. */
+/** Validates the subscription options byte (3.8.3.1). In MQTT 3.1.1 it holds only the QoS. */
 function findOptionsFault(options: number, level: MqttLevel): PacketFault | undefined {
   if ((options & 3) === 3 || (options & (level === 5 ? 0xc0 : 0xfc)) !== 0) return 'malformed';
   return (options & 0x30) === 0x30 ? 'protocol-error' : undefined;
@@ -162,7 +163,9 @@ function toQos(bits: number): Qos {
   return bits === 0 ? 0 : bits === 1 ? 1 : 2;
 }
 
-/** Reads the beginning of a PUBLISH that is too large to be read completely. `undefined` for another packet, or a malformed one. */
+/**
+ * Parses the first bytes of an oversized PUBLISH. Returns `undefined` if the packet is malformed or of another type.
+ */
 export function readPublishStart(
   bytes: Uint8Array,
   lenient = false,

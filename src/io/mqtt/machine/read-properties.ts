@@ -2,7 +2,7 @@ import type { ByteReader } from '../../../base/bytes.js';
 import { noProperties, type Properties, type UserProperty } from './packets.js';
 import { isIntact, isLenient, readBinary, readText, readVariable } from './read-fields.js';
 
-/** Where properties can be. `will` is the part of CONNECT about the will. */
+/** The packet type that carries a property list. `will` stands for the will properties inside CONNECT. */
 export type PropertyPlace =
   | 'connect'
   | 'connack'
@@ -14,12 +14,12 @@ export type PropertyPlace =
   | 'disconnect'
   | 'auth';
 
-/** The properties of a packet, or why they are refused: `malformed` (0x81) or a `protocol-error` (0x82). */
+/** The parsed properties, or the reason for rejecting them: `malformed` (0x81) or `protocol-error` (0x82). */
 export type PropertiesResult = Properties | 'malformed' | 'protocol-error';
 
 /**
- * Reads properties with their length (MQTT 5, 2.2.2). A property that this packet must not have is malformed; one that is given twice, or whose
- * value is not allowed, is a protocol error.
+ * Reads a length-prefixed property list (MQTT 5, 2.2.2). A property that is not allowed in this packet type is
+ * malformed. A duplicate property or an invalid value is a protocol error.
  */
 export function readProperties(reader: ByteReader, place: PropertyPlace): PropertiesResult {
   const length = readVariable(reader);
@@ -33,7 +33,7 @@ export function readProperties(reader: ByteReader, place: PropertyPlace): Proper
     const id = readVariable(reader);
     if (!allowed.has(id)) return 'malformed';
     if (id !== userPropertyId) {
-      // 42 ids fit into the 53 exact bits of a number, but not into a bit mask.
+      // `seen` is a bit set. The 42 ids fit into the 53 exact bits of a number, but bitwise operators cover only 32.
       const bit = 2 ** id;
       if (Math.floor(seen / bit) % 2 === 1) return 'protocol-error';
       seen += bit;
@@ -64,7 +64,7 @@ const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
 
 const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((ids) => Array.from(ids)));
 
-/** Reads one value; false if it is not allowed. */
+/** Reads one property value into `found`. Returns false if the value is invalid. */
 function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
   if (id === userPropertyId) {
     (found.userProperties ??= []).push([readText(reader), readText(reader)]);
@@ -81,7 +81,7 @@ const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subs
   [0x2a, 'sharedAvailable'],
 ]);
 
-/** Properties that only CONNACK has. */
+/** Reads a property that only CONNACK has. Returns `undefined` for any other id. */
 function readServerTerm(reader: ByteReader, id: number, found: Draft): boolean | undefined {
   const flag = serverFlags.get(id);
   if (flag !== undefined) found[flag] = reader.u8();

@@ -37,7 +37,10 @@ export const codes = {
   connectTime: 0xa0,
 } as const;
 
-/** The return code of CONNACK in MQTT 3.1.1 (3.2.2.3) for a reason code of MQTT 5; `undefined` if the connection is only closed. */
+/**
+ * Maps an MQTT 5 reason code to an MQTT 3.1.1 CONNACK return code (3.2.2.3). Returns `undefined` if there is none, and
+ * the connection is closed without a CONNACK.
+ */
 export function findReturnCode(code: number): number | undefined {
   if (code === codes.success) return 0;
   if (code === codes.versionUnsupported) return 1;

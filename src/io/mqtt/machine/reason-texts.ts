@@ -1,7 +1,10 @@
 import { codes } from './reason-codes.js';
 import { topicCharactersMax, topicLevelsMax } from './topic-filter.js';
 
-/** What a refused client gets beside the reason code: enough to find the fault without the log of the broker. */
+/**
+ * Returns the Reason String that accompanies a reason code, so that a client can diagnose the error without the
+ * broker's log.
+ */
 export function findReasonText(code: number): string | undefined {
   return texts.get(code);
 }

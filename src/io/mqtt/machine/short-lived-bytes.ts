@@ -3,8 +3,9 @@ let block = new ArrayBuffer(blockBytes);
 let used = 0;
 
 /**
- * New bytes for something that is soon forgotten. Above 64 bytes an array of its own costs more than routing a message, so these bytes are part of a
- * block. The whole block stays in memory as long as any part is kept.
+ * Allocates a zeroed, short-lived buffer. Above 64 bytes, allocating a separate array costs more than routing a
+ * message, so medium sizes are carved out of a shared block. The whole block stays in memory while any part of it is
+ * referenced.
  */
 export function shortLivedBytes(length: number): Uint8Array {
   if (length <= 64 || length > blockBytes / 4) return new Uint8Array(length);

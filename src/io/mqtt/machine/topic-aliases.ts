@@ -1,8 +1,10 @@
 import type { PublishPacket } from './packets.js';
 
-/** Counts the bytes of the heap by which a table of aliases grows or shrinks. */
+/** The heap budget to which an alias table charges its entries. */
 export interface AliasCapacity {
-  /** Returns false, and counts nothing, if there is no capacity. */
+  /**
+   * Reserves `bytes`, or releases them if negative. Returns false, and reserves nothing, if the budget is exhausted.
+   */
   keep(bytes: number): boolean;
 }
 
@@ -17,7 +19,12 @@ export class IncomingAliases {
     this.#aliasMax = aliasMax;
   }
 
-  /** The topic of a packet. `alias`: the alias is 0 or above the maximum. `unknown`: neither a topic nor a known alias. `full`: no capacity for it. */
+  /**
+   * Resolves the topic of a PUBLISH, and records the alias if the packet defines one. The errors are:
+   * - `alias`: the alias is 0 or above the maximum.
+   * - `unknown`: the packet has neither a topic nor a known alias.
+   * - `full`: there is no capacity to store the alias.
+   */
   resolve({
     topic,
     properties: { topicAlias },
@@ -34,7 +41,10 @@ export class IncomingAliases {
   }
 }
 
-/** The topic aliases towards a client: its first topics get one, until there are as many as it allows, or there is no capacity. */
+/**
+ * The topic aliases that the server assigns for a client. Topics get aliases in order of first use, until the client's
+ * maximum or the capacity is reached.
+ */
 export class OutgoingAliases {
   readonly #aliasMax: number;
   readonly #aliases = new Map<string, number>();
@@ -45,7 +55,10 @@ export class OutgoingAliases {
     this.#aliasMax = aliasMax;
   }
 
-  /** The alias of a topic, and whether the client knows it already. `undefined` if the topic has none. */
+  /**
+   * Returns the alias of a topic, assigning one if possible, and whether the client already knows it. Returns
+   * `undefined` if the topic gets no alias.
+   */
   find(topic: string): { readonly alias: number; readonly isKnown: boolean } | undefined {
     const known = this.#aliases.get(topic);
     if (known !== undefined) return { alias: known, isKnown: true };
@@ -56,19 +69,20 @@ export class OutgoingAliases {
     return { alias, isKnown: false };
   }
 
-  /** The packet with the topic was not sent, so the client does not know the alias. */
+  /** Withdraws a new alias because the packet that would have introduced it was not sent. */
   forget(topic: string): void {
     const alias = this.#aliases.get(topic);
-    // Only the last one can be given again, because the numbers are counted.
+    // Only the newest alias can be withdrawn, because the next number is derived from the size of the map.
     if (alias !== this.#aliases.size) return;
     this.#aliases.delete(topic);
     this.#capacity.keep(-findCost(topic));
   }
 }
 
+/** Estimated heap bytes of one alias entry. */
 function findCost(topic: string | undefined): number {
   return topic === undefined ? 0 : 64 + 2 * topic.length;
 }
 
-/** An alias takes three bytes, so it saves nothing for a short topic. */
+/** Shortest topic that gets an alias. An alias takes three bytes, so it saves nothing for a shorter topic. */
 const shortTopicLength = 4;

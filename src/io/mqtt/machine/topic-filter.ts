@@ -1,12 +1,11 @@
 import { findTenant, isTenantMqttTopic, toClusterName } from '../../../base/tenant-names.js';
 
-/** Most levels of a topic or filter. It is also the limit of bus topics, one of which is for the prefix `/mqtt`. */
+/** Maximum number of levels in a topic or filter: the limit for bus topics, minus one level for the prefix `/mqtt`. */
 export const topicLevelsMax = 31;
 
-/** Longest topic or filter in characters. A bus topic has at most 1,024, and its prefix takes five. */
+/** Maximum length of a topic or filter. A bus topic has at most 1,024 characters, of which the prefix takes five. */
 export const topicCharactersMax = 1019;
 
-/** A filter, taken apart. */
 export interface ParsedFilter {
   /** The filter without `$share/{group}/` or `$queue/`. */
   readonly filter: string;
@@ -14,7 +13,10 @@ export interface ParsedFilter {
   readonly group: string | undefined;
 }
 
-/** Takes a filter apart; `undefined` if it is not valid (MQTT 5, 4.7 and 4.8.2). `$queue/a` is the shared subscription without a group name. */
+/**
+ * Parses a subscription filter. Returns `undefined` if it is invalid (MQTT 5, 4.7 and 4.8.2). `$queue/a` is a shared
+ * subscription with an empty group name.
+ */
 export function parseFilter(text: string): ParsedFilter | undefined {
   if (text.startsWith('$queue/')) return checked({ filter: text.slice('$queue/'.length), group: '' });
   if (!text.startsWith('$share/')) return checked({ filter: text, group: undefined });
@@ -42,7 +44,10 @@ function isWellFormedLevel(level: string, index: number, levels: readonly string
   return level === '+' || (level === '#' ? index === levels.length - 1 : !/[+#]/.test(level));
 }
 
-/** Finds what is wrong with the topic of a message. `violation`: MQTT forbids it (3.3.2.1). `beyond-limits`: it is too long here. */
+/**
+ * Validates the topic of a message. Returns `violation` if MQTT forbids it (3.3.2.1), or `beyond-limits` if it exceeds
+ * this broker's limits.
+ */
 export function findTopicFault(topic: string): 'violation' | 'beyond-limits' | undefined {
   if (topic === '') return 'violation';
   let levels = 1;
@@ -54,7 +59,10 @@ export function findTopicFault(topic: string): 'violation' | 'beyond-limits' | u
   return levels > topicLevelsMax || topic.length > topicCharactersMax ? 'beyond-limits' : undefined;
 }
 
-/** Whether a topic matches a valid filter, by the definition (4.7). Every faster way to match must give the same result. */
+/**
+ * Whether a topic matches a valid filter. This is the reference implementation of section 4.7; faster matchers must
+ * agree with it.
+ */
 export function matchesFilter(filter: string, topic: string): boolean {
   return levelsCover(filter.split('/'), topic.split('/'));
 }
@@ -64,7 +72,7 @@ export function filtersOverlap(one: string, other: string): boolean {
   return levelsOverlap(one.split('/'), other.split('/'));
 }
 
-/** Leaves out each filter that another one covers. A broker may send a message once for each filter that matches. */
+/** Removes each filter that another one covers, because a broker may send a message once per matching filter. */
 export function widestFilters(filters: readonly string[]): readonly string[] {
   const all = [...new Set(filters)];
   return all.filter(
@@ -104,14 +112,18 @@ function hides(wildcard = '', level = ''): boolean {
   return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 
-/** The client id in `$p2p/{clientId}/…`, and with `hasParents` in `{parent}/p2p/{clientId}`; `undefined` for any other topic. It is always a client of the topic's tenant. */
+/**
+ * Returns the recipient of a point-to-point topic: the client id in `$p2p/{clientId}/…` or, if `hasParents` is set, in
+ * `{parent}/p2p/{clientId}`. The recipient always belongs to the topic's tenant. Returns `undefined` for any other
+ * topic.
+ */
 export function findRecipient(topic: string, hasParents: boolean): string | undefined {
   if (!topic.includes('p2p/')) return undefined;
   const levels = topic.split('/');
   const tenant = isTenantMqttTopic(topic) ? levels.splice(0, 2)[1] : undefined;
   const clientId = findNamedClient(levels, hasParents);
   if (clientId === undefined) return undefined;
-  // No client can connect with such an id, and none keeps an empty one.
+  // No client can connect with a tenant-qualified id. Return the empty id, which no connected client has.
   return findTenant(clientId) === undefined ? toClusterName(tenant, clientId) : '';
 }
 

@@ -3,28 +3,28 @@ import { segmentToText, topicSegment } from '../../../base/topic.js';
 import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.js';
 
 /**
- * The bus topic of an MQTT topic: `a/b` is `/mqtt/a/b`. Characters that have a meaning in bus topics, and empty levels, are escaped, so that every topic has one
- * of its own. `undefined` if it would be longer than bus topics may be.
+ * Maps an MQTT topic to its bus topic: `a/b` becomes `/mqtt/a/b`. Empty levels and characters that are special in bus
+ * topics are escaped, so the mapping is one-to-one. Returns `undefined` if the result exceeds the limits of bus topics.
  */
 export function findBusTopic(topic: string): string | undefined {
   const path = isPlain(topic) ? topic : topic.split('/').map(topicSegment).join('/');
   return limited(toBusPath(path));
 }
 
-/** The events of all MQTT messages, also those of tenants. */
+/** Bus patterns that match all MQTT messages, including those of tenants. */
 export const mqttPatterns: readonly string[] = ['/mqtt/**', '/$tenant/*/mqtt/**'];
 
-/** The messages of a tenant lie below `/mqtt` of its own part of the bus. */
+/** Inserts the `/mqtt` level: at the root, or for a tenant's topic after the tenant prefix. */
 function toBusPath(path: string): string {
   const end = isTenantMqttTopic(path) ? path.indexOf('/', mqttTenantsRoot.length) : -1;
   return end < 0 ? `/mqtt/${path}` : `/${path.slice(0, end)}/mqtt${path.slice(end)}`;
 }
 
-/** The MQTT topic of a bus topic of `mqttPatterns`; `undefined` for any other. */
+/** Maps a bus topic that matches `mqttPatterns` back to its MQTT topic. Returns `undefined` for any other topic. */
 export function findMqttTopic(busTopic: string): string | undefined {
   if (busTopic.startsWith('/mqtt/')) {
     const topic = pathToTopic(busTopic.slice('/mqtt/'.length));
-    // Otherwise a right for `/mqtt/**` would reach the clients of tenants.
+    // Reject tenant topics here, or a permission for `/mqtt/**` would reach the clients of tenants.
     return isTenantMqttTopic(topic) ? undefined : topic;
   }
   const [, root, path] = /^\/(\$tenant\/[^/]+\/)mqtt\/(.+)$/s.exec(busTopic) ?? [];
@@ -35,7 +35,7 @@ function pathToTopic(path: string): string {
   return path.includes('%') ? path.split('/').map(segmentToText).join('/') : path;
 }
 
-/** The bus pattern of a topic filter, with at most `levelsMax` levels of it; what follows becomes `**`. */
+/** Maps a topic filter to a bus pattern. Levels beyond `levelsMax` are replaced by `**`. */
 export function filterToPattern(filter: string, levelsMax: number = topicSegmentsMax - 1): string {
   const levels = filter.split('/');
   const kept = levels.slice(0, levelsMax).map((level) => {
@@ -43,7 +43,7 @@ export function filterToPattern(filter: string, levelsMax: number = topicSegment
     return level === '#' ? '**' : topicSegment(level);
   });
   const rest = levels.length > levelsMax && kept.at(-1) !== '**' ? ['**'] : [];
-  // Too few levels are left to name the tenant.
+  // The truncated filter no longer names the tenant, so match all tenants.
   if (kept.length < 2 && isTenantMqttTopic(filter)) return '/$tenant/*/mqtt/**';
   return toBusPath([...kept, ...rest].join('/'));
 }
@@ -55,7 +55,7 @@ function limited(busTopic: string): string | undefined {
   return segments > topicSegmentsMax ? undefined : busTopic;
 }
 
-/** Whether a topic needs no escaping: every message asks. */
+/** Whether a topic needs no escaping. This runs for every message. */
 function isPlain(topic: string): boolean {
   let isStart = true;
   for (let index = 0; index < topic.length; index += 1) {
@@ -66,12 +66,12 @@ function isPlain(topic: string): boolean {
       continue;
     }
     isStart = false;
-    // Letters and digits.
+    // Fast path for `0` to `z`, a range in which nothing is escaped.
     if (code > 0x2f && code < 0x7b) continue;
     if (code < 0x20 || escapedCodes.has(code)) return false;
   }
   return !isStart;
 }
 
-/** % * + # { } , and DEL. */
+/** Character codes of `%`, `*`, `+`, `#`, `{`, `}`, `,` and DEL. */
 const escapedCodes: ReadonlySet<number> = new Set([0x25, 0x2a, 0x2b, 0x23, 0x7b, 0x7d, 0x2c, 0x7f]);

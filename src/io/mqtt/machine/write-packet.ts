@@ -20,10 +20,9 @@ export function writeConnack(level: MqttLevel, connack: Connack): Uint8Array | u
     : Uint8Array.of(0x20, 2, sessionPresent && level === 4 ? 1 : 0, returnCode);
 }
 
-/** The fields of CONNACK. */
 export interface Connack {
   readonly sessionPresent: boolean;
-  /** A code of MQTT 5. */
+  /** MQTT 5 reason code. It is translated for older clients. */
   readonly code: number;
   readonly properties: Properties;
 }
@@ -31,7 +30,10 @@ export interface Connack {
 /** The first byte of each acknowledgement, with its flags. */
 const acknowledgeHeads = { puback: 0x40, pubrec: 0x50, pubrel: 0x62, pubcomp: 0x70 } as const;
 
-/** Writes PUBACK, PUBREC, PUBREL or PUBCOMP. Success needs no code, so that these four bytes are the same in all versions. */
+/**
+ * Writes PUBACK, PUBREC, PUBREL or PUBCOMP. On success the reason code is omitted, so the four bytes are the same in
+ * all protocol versions.
+ */
 export function writeAcknowledgement(
   kind: keyof typeof acknowledgeHeads,
   packetId: number,
@@ -80,7 +82,7 @@ export function writeUnsuback(level: MqttLevel, packetId: number, granted: reado
   });
 }
 
-/** PINGRESP. */
+/** The PINGRESP packet, which never varies. */
 export const pingresp: Uint8Array = Uint8Array.of(0xd0, 0);
 
 /** Writes DISCONNECT or AUTH for an MQTT 5 client. */
@@ -91,10 +93,10 @@ export function writeReason(kind: 'disconnect' | 'auth', code: number, propertie
   });
 }
 
-/** One buffer for all packets: writing is synchronous. */
+/** Scratch buffer for the body of a packet. It can be shared because writing is synchronous. */
 const body = new ByteWriter(1024);
 
-/** Writes a packet from its first byte and its body. */
+/** Builds a packet from its first header byte and a callback that writes the body. */
 export function frame(head: number, write: (writer: ByteWriter) => void): Uint8Array {
   body.reset();
   write(body);
@@ -114,7 +116,7 @@ export function variableLength(value: number): number {
   return value < 0x20_0000 ? 3 : 4;
 }
 
-/** Writes a Variable Byte Integer; returns the offset behind it. */
+/** Writes a Variable Byte Integer at `start`. Returns the offset after it. */
 export function putVariable(bytes: Uint8Array, start: number, value: number): number {
   let at = start;
   let rest = value;
@@ -129,7 +131,7 @@ export function putVariable(bytes: Uint8Array, start: number, value: number): nu
 
 const fields = new ByteWriter(256);
 
-/** Writes properties with their length. User properties keep their order. */
+/** Writes a length-prefixed property list. User properties keep their order. */
 export function writeProperties(writer: ByteWriter, properties: Properties): void {
   fields.reset();
   for (const [name, id, type] of propertyList) {
@@ -194,7 +196,7 @@ function writeValue(writer: ByteWriter, id: number, type: PropertyType, value: n
   else writer.u32(value);
 }
 
-/** Writes a text with its length in two bytes. */
+/** Writes a UTF-8 string with a two-byte length prefix. */
 export function writeText(writer: ByteWriter, text: string): void {
   const start = writer.open(2 + text.length * 3) + 2;
   const { buffer } = writer;

@@ -5,22 +5,24 @@ import type { MqttLevel, Properties, Qos } from './packets.js';
 import { putVariable, variableLength, writeProperties } from './write-packet.js';
 import { shortLivedBytes } from './short-lived-bytes.js';
 
-/** What one subscriber gets beside the message itself. */
+/** The fields of a PUBLISH that differ between the subscribers of a message. */
 export interface PublishFields {
   readonly qos: Qos;
-  /** 0 for QoS 0. */
+  /** Packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
   readonly dup: boolean;
   readonly retain: boolean;
-  /** Properties that only this subscriber gets: subscription identifiers, an alias, the rest of the expiry. */
+  /**
+   * Properties for this subscriber only: subscription identifiers, a topic alias, and the remaining expiry interval.
+   */
   readonly own: Properties | undefined;
-  /** The client knows the topic by its alias. */
+  /** True if the topic is omitted because the client already knows its alias. */
   readonly omitTopic: boolean;
 }
 
 /**
- * Writes PUBLISH. Several subscribers of a message share its bytes: at QoS 0 the packet itself, above it a template in which only the head and the packet
- * identifier differ.
+ * Writes PUBLISH. A message with several subscribers caches its encoding in `templates`. A plain QoS 0 packet is shared
+ * as is. Otherwise the template is copied, and its first byte and packet identifier are patched.
  */
 export function writePublish(level: MqttLevel, message: Message, fields: PublishFields): Uint8Array {
   const { qos, packetId, own, omitTopic } = fields;
@@ -33,14 +35,19 @@ export function writePublish(level: MqttLevel, message: Message, fields: Publish
   return head === 0x30 ? template : copyTemplate(template, head, packetId);
 }
 
-/** A shorter message is copied for each subscriber faster than it is written in two parts. */
+/**
+ * Smallest message that `splitPublish` splits. Copying a smaller one for each subscriber is faster than writing two
+ * parts.
+ */
 const sharedBytesMin = 2048;
-/** The places in `templates` behind the four templates: the long end of each, and the payload. */
+/**
+ * Layout of `Message.templates`: 0 to 3 are the templates, 4 to 7 their shared tails, and 8 is a copy of the payload.
+ */
 const [firstEndIndex, payloadIndex] = [4, 8];
 
 /**
- * Writes a long message for one of several subscribers: its own first bytes, and the rest, which they all share. Returns `undefined` if `writePublish` costs
- * no more. `message` is `routed`, or what a tenant sees of it.
+ * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
+ * `undefined` if `writePublish` is at least as cheap. `message` is either `routed` itself or a tenant's view of it.
  */
 export function splitPublish(
   level: MqttLevel,
@@ -80,7 +87,7 @@ function toTemplateIndex(level: MqttLevel, qos: Qos): number {
 
 function buildTemplate(level: MqttLevel, message: Message, qos: Qos): Uint8Array {
   const parts = { head: qos === 0 ? 0x30 : 0x32, packetId: 1, own: undefined, topic: message.topic, hasPayload: true };
-  // A copy, because a message can wait in queues for long.
+  // Copy the template out of the short-lived block, because the message may stay queued for a long time.
   return build(level, message, parts).slice();
 }
 
@@ -106,7 +113,7 @@ interface Parts {
   readonly packetId: number;
   readonly own: Properties | undefined;
   readonly topic: string;
-  /** Without it, the bytes end where the payload begins. */
+  /** If false, the payload is counted in the length but not written. */
   readonly hasPayload: boolean;
 }
 
@@ -129,13 +136,13 @@ function build(level: MqttLevel, message: Message, { head, packetId, own, topic,
     bytes[at + 1] = packetId;
     at += 2;
   }
-  // Without properties their length is 0, as new bytes are.
+  // An empty property list is a single zero byte, and the buffer is already zeroed.
   if (properties.length > 1) bytes.set(properties, at);
   if (hasPayload) bytes.set(payload, at + properties.length);
   return bytes;
 }
 
-/** A short ASCII topic is faster to write without the encoder. */
+/** Writes the topic at `start`. A short ASCII topic is faster to write without the encoder. */
 function putTopic(bytes: Uint8Array, start: number, topic: string, topicBytes: number): void {
   if (topicBytes !== topic.length || topicBytes > 64) {
     textInto(topic, bytes.subarray(start, start + topicBytes));
@@ -151,6 +158,6 @@ function propertiesOf({ properties }: Message, own: Properties | undefined): Uin
   if (properties === undefined && own === undefined) return noPropertyBytes;
   writer.reset();
   writeProperties(writer, { ...properties, ...own });
-  // Used before anything else is written.
+  // A view of the shared writer is safe, because the caller copies it before the next write.
   return writer.view();
 }

@@ -14,64 +14,88 @@ import {
   writeSubscribe,
 } from './client-packets.js';
 
-/** Limits of a client. */
 export interface ClientLimits {
-  /** The connection fails if the server owes an answer and sends nothing for this time. */
+  /** Response timeout. The connection fails if a response is outstanding and the server sends nothing for this long. */
   readonly answerMs: number;
-  /** Unconfirmed messages, at most 65,000. The server may allow fewer. */
+  /** Maximum number of unacknowledged messages, at most 65,000. The server may allow fewer. */
   readonly inFlightMax: number;
   readonly packetBytesMax: number;
 }
 
-/** What happens on the connection. `Token` is what the driver has given with a message. */
+/** Callbacks of a `ClientMachine`. `Token` is the value that the driver passed to `publish` with a message. */
 export interface ClientEffects<Token> {
   connected(connack: Connack): void;
-  /** The payload is valid only during the call. Pass each message to `acknowledge`, in order. */
+  /** A message has arrived. Its payload is valid only during the call. Pass each message to `acknowledge`, in order. */
   message(packet: PublishPacket): void;
-  /** A message above `packetBytesMax` was skipped. It needs `acknowledge` too. */
+  /** A message above `packetBytesMax` was skipped. It must still be passed to `acknowledge`. */
   skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void;
-  /** A code from 0x80 on is a refusal. At QoS 0, and for a message that is too large, it is called inside `publish`. */
+  /**
+   * A publish has completed. A code of 0x80 or above means that it was refused. At QoS 0, and for an oversized message,
+   * this is called synchronously from `publish`.
+   */
   published(token: Token, code: number): void;
-  /** Once for each call of `subscribe`, with the codes in the order of its filters. */
+  /** Called once per `subscribe` call, with the reason codes in the order of its filters. */
   subscribed(packetId: number, codes: readonly number[]): void;
-  /** The last effect. The driver closes the connection. */
+  /** The connection has failed, and the driver must close it. No further callbacks follow. */
   failed(kind: 'refused' | 'silent' | 'closed' | 'protocol', reason: string): void;
 }
 
-/** One call of `subscribe`, which can take several packets. */
+/** A pending `subscribe` call, which can span several SUBSCRIBE packets. */
 interface Subscribing {
-  /** Of its first packet. */
+  /** Identifier of the first packet, which also identifies the call. */
   readonly packetId: number;
-  /** The codes of each packet, once the server has answered it. */
+  /** SUBACK codes by packet identifier. The value is `undefined` until that SUBACK arrives. */
   readonly answers: Map<number, readonly number[] | undefined>;
 }
 
-/** AWS IoT Core disconnects a client that has more filters in one SUBSCRIBE. */
+/** Maximum number of filters in one SUBSCRIBE. AWS IoT Core disconnects a client that sends more. */
 const packetFiltersMax = 8;
-/** A large message gets the time that it needs on a link of 64 kbit/s. */
+/**
+ * Assumed minimum bandwidth (64 kbit/s). The response timeout is extended by the time to send the oldest in-flight
+ * message at this rate.
+ */
 const slowBytesPerMs = 8;
-/** Reasons for a DISCONNECT that no single message causes: busy, shutdown, keep-alive, take-over, rates, quota, administrator, move, time limit. */
+/**
+ * DISCONNECT reason codes that no single message can have caused: busy, shutdown, keep-alive timeout, takeover, rate
+ * limits, quota, administrative action, redirection, and maximum connect time.
+ */
 const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]);
 
 /**
- * One connection of an MQTT client. The driver writes `takeOutput()` after its calls, and calls `tick` at `nextMs`. It publishes at QoS 0 and 1:
- * QoS 2 would need packet identifiers that outlive the connection.
+ * Protocol state of one MQTT client connection, without I/O. The driver (`ClientConnection`) passes in received bytes,
+ * sends `takeOutput()` after each call, and calls `tick` at `nextMs`.
+ *
+ * States:
+ * - `connecting`: CONNECT has been written, and only CONNACK is accepted.
+ * - `open`: the driver may publish and subscribe, and pings are sent.
+ * - `ended`: entered on failure or `disconnect`. It is final, and input is ignored.
+ *
+ * A packet identifier is not reused while it is in `#inFlight` or `#subscribing`. The response timeout runs only while
+ * a response is outstanding, and any received byte restarts it. `failed` is called at most once.
+ *
+ * The client publishes only at QoS 0 and 1, because QoS 2 would need packet identifiers that outlive the connection.
  */
 export class ClientMachine<Token> {
   readonly #limits: ClientLimits;
   readonly #effects: ClientEffects<Token>;
   readonly #framer: PacketFramer;
   readonly #output = new ByteWriter();
+  /** QoS 1 messages that await their PUBACK, by packet identifier, oldest first. */
   readonly #inFlight = new Map<number, { readonly token: Token; readonly bytes: number }>();
-  /** By the identifier of each packet. All stay in use until the last one is answered. */
+  /**
+   * Pending `subscribe` calls, by the identifier of each of their packets. All identifiers of a call stay reserved
+   * until its last SUBACK.
+   */
   readonly #subscribing = new Map<number, Subscribing>();
+  /** The protocol level, and the limits that the server announced in its CONNACK properties (`terms`). */
   readonly #server: { readonly level: MqttLevel; terms: Properties };
   #state: 'connecting' | 'open' | 'ended' = 'connecting';
   #keepAliveMs: number;
   #lastId = 0;
+  /** Number of PINGREQ packets that await their PINGRESP. */
   #pings = 0;
   #pingedMs: number;
-  /** When the server last sent something, or began to owe an answer. */
+  /** Start of the response timeout: when the server last sent bytes, or when a response became outstanding. */
   #silentSinceMs: number;
 
   constructor(nowMs: number, login: ClientLogin, limits: ClientLimits, effects: ClientEffects<Token>) {
@@ -86,7 +110,7 @@ export class ClientMachine<Token> {
     this.#output.bytes(writeConnect(login));
   }
 
-  /** How many messages `publish` takes now. */
+  /** Number of messages that `publish` can accept now. */
   get capacity(): number {
     if (this.#state !== 'open') return 0;
     return Math.min(this.#limits.inFlightMax, this.#server.terms.receiveMax ?? 0xffff) - this.#inFlight.size;
@@ -96,17 +120,17 @@ export class ClientMachine<Token> {
     return this.#inFlight.size;
   }
 
-  /** True while the server owes an answer. */
+  /** True while a response from the server is outstanding. */
   get isWaiting(): boolean {
     return this.#state === 'connecting' || this.#inFlight.size + this.#subscribing.size + this.#pings > 0;
   }
 
-  /** The oldest unconfirmed message. */
+  /** Token of the oldest unacknowledged message. */
   get oldest(): Token | undefined {
     return this.#inFlight.values().next().value?.token;
   }
 
-  /** When `tick` is due; may be infinite. */
+  /** Time at which `tick` must be called next, or `Infinity`. */
   get nextMs(): number {
     return this.#state === 'ended' ? Infinity : Math.min(this.#deadlineMs, this.#pingMs);
   }
@@ -124,7 +148,10 @@ export class ClientMachine<Token> {
     if (this.#framer.push(bytes, this.#take) === 'malformed') this.#failProtocol();
   }
 
-  /** `isPaused`: the driver does not read, so silence says nothing about the server. */
+  /**
+   * Checks the response timeout, and sends a ping if one is due. `isPaused` means that the driver is not reading, so
+   * the timeout restarts.
+   */
   tick(nowMs: number, isPaused = false): void {
     if (isPaused) this.#silentSinceMs = nowMs;
     if (nowMs >= this.#deadlineMs) this.#fail('silent', `no answer within ${this.#limits.answerMs} ms`);
@@ -138,7 +165,7 @@ export class ClientMachine<Token> {
     this.#output.u16(0xc0_00);
   }
 
-  /** Needs `capacity`, and a valid topic. */
+  /** Publishes a message. The caller must ensure that `capacity` is positive and the topic is valid. */
   publish(nowMs: number, message: ClientMessage, token: Token): void {
     const packetId = message.qos === 0 || this.#server.terms.qosMax === 0 ? 0 : this.#nextId();
     if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);
@@ -149,7 +176,7 @@ export class ClientMachine<Token> {
     }
   }
 
-  /** Needs at least one filter. Returns the packet identifier that `subscribed` will have. */
+  /** Subscribes to one or more filters. Returns the packet identifier that will be passed to `subscribed`. */
   subscribe(nowMs: number, filters: readonly SubscribeFilter[]): number {
     const call: Subscribing = { packetId: this.#nextId(), answers: new Map() };
     this.#expectAnswer(nowMs);
@@ -167,7 +194,7 @@ export class ClientMachine<Token> {
     this.#output.bytes(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId));
   }
 
-  /** Ends the connection without its will. */
+  /** Writes DISCONNECT, so that the server discards the will. */
   disconnect(): void {
     if (this.#state === 'open') this.#output.u16(0xe0_00);
     this.#state = 'ended';
@@ -179,7 +206,10 @@ export class ClientMachine<Token> {
     return this.#silentSinceMs + this.#limits.answerMs + bytes / slowBytesPerMs;
   }
 
-  /** A busy client pings too: messages at QoS 0 do not show that the server is there. */
+  /**
+   * Time of the next ping. A busy client pings too, because sending QoS 0 messages does not prove that the server is
+   * alive.
+   */
   get #pingMs(): number {
     return this.#state === 'open' && this.#keepAliveMs > 0 ? this.#pingedMs + this.#keepAliveMs : Infinity;
   }

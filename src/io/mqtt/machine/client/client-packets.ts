@@ -14,7 +14,7 @@ import { type PacketFault, readPacket } from '../read-packet.js';
 import { readProperties } from '../read-properties.js';
 import { type Connack, frame, variableLength, writeProperties, writeText } from '../write-packet.js';
 
-/** What a client says in CONNECT. */
+/** The fields of the client's CONNECT packet. */
 export type ClientLogin = Omit<ConnectPacket, 'kind'>;
 
 /** A message that a client publishes. */
@@ -23,9 +23,9 @@ export interface ClientMessage {
   readonly payload: Uint8Array;
   readonly qos: 0 | 1;
   readonly retain: boolean;
-  /** Messages that share this object share the work of writing it. */
+  /** MQTT 5 properties. Their encoding is cached by object identity, so reuse the object across messages. */
   readonly properties?: Properties | undefined;
-  /** One more user property, which differs from message to message. */
+  /** An additional user property that differs per message, and is therefore not part of the cached `properties`. */
   readonly mark?: UserProperty | undefined;
 }
 
@@ -35,7 +35,7 @@ type ServerPacket =
   | { readonly kind: 'suback'; readonly packetId: number; readonly codes: readonly number[] }
   | { readonly kind: 'pingresp' };
 
-/** Reads one whole packet of a server. */
+/** Parses one complete packet from a server. */
 export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPacket | PacketFault {
   const head = bytes[0];
   if (head === 0xd0) return { kind: 'pingresp' };
@@ -43,7 +43,7 @@ export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPac
   const reader = openBody(bytes);
   const first = reader.u16();
   const place = head === 0x20 ? 'connack' : 'acknowledge';
-  // An old server refuses MQTT 5 in its own format, without properties.
+  // An older server refuses MQTT 5 with a CONNACK in its own format, which has no properties.
   const properties = level === 5 && reader.remaining > 0 ? readProperties(reader, place) : noProperties;
   if (typeof properties === 'string') return properties;
   if (!isIntact(reader)) return 'malformed';
@@ -51,7 +51,6 @@ export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPac
   return { kind: 'connack', sessionPresent: (first & 0x100) !== 0, code: first & 0xff, properties };
 }
 
-/** Writes CONNECT. */
 export function writeConnect(login: ClientLogin): Uint8Array {
   const { level, will, user, password } = login;
   return frame(0x10, (writer) => {
@@ -81,7 +80,6 @@ function writeBinary(writer: ByteWriter, bytes: Uint8Array): void {
   writer.bytes(bytes);
 }
 
-/** Writes SUBSCRIBE. */
 export function writeSubscribe(level: MqttLevel, packetId: number, filters: readonly SubscribeFilter[]): Uint8Array {
   return frame(0x82, (writer) => {
     writer.u16(packetId);
@@ -96,7 +94,10 @@ export function writeSubscribe(level: MqttLevel, packetId: number, filters: read
 const fields = new ByteWriter();
 const writtenProperties = new WeakMap<Properties, Uint8Array>();
 
-/** Adds PUBLISH to the output, with QoS 0 for the packet identifier 0. Returns false, and adds nothing, if it is larger than the server allows. */
+/**
+ * Appends a PUBLISH to `output`. A `packetId` of 0 means QoS 0. Returns false, and appends nothing, if the packet is
+ * larger than the server allows.
+ */
 export function addPublish(
   output: ByteWriter,
   message: ClientMessage,
@@ -128,7 +129,7 @@ function addProperties({ properties = noProperties, mark }: ClientMessage): void
   }
 }
 
-/** Without their length. */
+/** Encodes properties without their length prefix, and caches the result. */
 function propertiesToBytes(properties: Properties): Uint8Array {
   const packet = new ByteWriter(64);
   writeProperties(packet, properties);
@@ -156,7 +157,7 @@ const reasons: Readonly<Record<number, string>> = {
   0x97: 'a quota is exceeded',
 };
 
-/** What a server means by a reason code, or by a return code of MQTT 3.1.1. */
+/** Describes a server's MQTT 5 reason code or MQTT 3.1.1 return code. */
 export function serverCodeToText(code: number): string {
   return `${reasons[code] ?? 'refused'} (code 0x${code.toString(16)})`;
 }
