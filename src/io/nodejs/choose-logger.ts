@@ -13,25 +13,28 @@ import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine, noticeToTex
 import { NodeClock } from './node-clock.js';
 import { printOrDrop } from './print-or-drop.js';
 
-/** A logger like that of NestJS: it has `log` in place of `info`, and takes no fields. */
+/** A NestJS-style logger: it has `log` instead of `info`, and takes no fields. */
 export interface TextLogger extends Omit<GivenLogger, 'info'> {
   log(text: string): void;
 }
 
-/** The options for the lines on standard error. */
+/** Options of the default logger, which writes to standard error. */
 interface PrintOptions {
   readonly logLevel?: LogLevel | undefined;
   readonly logFormat?: 'text' | 'json' | undefined;
 }
 
-/** The logger for the option `logger`: the given one, no output for `false`, and standard error without the option. */
+/**
+ * Resolves the `logger` option: adapts the given logger, is silent for `false`, and writes to standard error if the
+ * option is absent.
+ */
 export function chooseLogger(
   given: GivenLogger | TextLogger | false | undefined,
   name: string,
   { logLevel, logFormat }: PrintOptions = {},
 ): Logger {
   if (given === false) return silentLogger;
-  // That of the command line. It stays as it is, so that the node can change its level.
+  // This is the command line's logger. It is not wrapped, so that the node can change its level.
   if (given instanceof RepeatLimitLogger) return given;
   const print = (notice: Notice, timeMs: number): void => {
     const line =
@@ -45,7 +48,10 @@ export function chooseLogger(
   );
 }
 
-/** Calls the loggers of pino and NestJS in the way that they expect. Every other logger takes a text and then fields. */
+/**
+ * Adapts pino and NestJS loggers to their calling conventions. Any other logger is called with the message first, then
+ * the fields.
+ */
 export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
   if (!('info' in given)) {
     return createLogger((level, text, fields) => {
@@ -58,7 +64,7 @@ export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
   if (!isPino(given)) return given;
   const pino: FieldsFirstLogger = given;
   return createLogger((level, text, fields) => {
-    // pino writes the message of an error only for the field `err`.
+    // pino serializes an error's message only in the field `err`, so convert errors to plain objects.
     const plain = Object.entries(fields).map(
       ([name, value]) => [name, isError(value) ? errorToPlain(value) : value] as const,
     );
@@ -66,7 +72,10 @@ export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
   });
 }
 
-/** Of a cause that is no error, only the text is kept, because such an object may have secrets. The causes may be a cycle. */
+/**
+ * Converts an error and its causes to plain fields. Only the message and code are copied, because a cause that is not
+ * an `Error` may contain secrets. `causesMax` guards against cycles.
+ */
 function errorToPlain(error: unknown, causesMax = 3): LogFields {
   const cause = isError(error) && causesMax > 0 ? readField(error, 'cause') : undefined;
   return {
@@ -82,7 +91,7 @@ function isPino(given: object): given is FieldsFirstLogger {
   return typeof readField(given, 'bindings') === 'function' && readField(given, 'levels') !== undefined;
 }
 
-/** The option `logger`. */
+/** Validates the `logger` option. */
 export const loggerField = either(
   [
     code<false>('false', (value) => value === false),

@@ -3,13 +3,13 @@ import { constants, deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } fro
 import { ClusterError } from '../../base/errors.js';
 import type { Compressor } from '../codec/compressor.js';
 
-/** The fastest level: on slow links it wins almost as much as the others. */
+/** Uses the fastest compression level, which saves almost as much on slow links as the higher ones. */
 const options = { level: constants.Z_BEST_SPEED };
 
 const packLater = promisify<Uint8Array, typeof options, Uint8Array>(deflateRaw);
 const unpackLater = promisify<Uint8Array, { readonly maxOutputLength: number }, Uint8Array>(inflateRaw);
 
-/** Deflate (RFC 1951) of node:zlib, on its own threads. */
+/** Deflate (RFC 1951) from `node:zlib`, running on the thread pool. */
 export const deflate: Compressor = {
   name: 'deflate',
   pack: (bytes) => packLater(bytes, options),
@@ -22,7 +22,7 @@ export const deflate: Compressor = {
   },
 };
 
-/** The same without threads, for simulations: nothing in them may take real time. */
+/** Synchronous deflate for simulations, in which nothing may take real time. */
 export const deflateAtOnce: Compressor = {
   name: 'deflate',
   pack: (bytes) => Promise.resolve(deflateRawSync(bytes, options)),

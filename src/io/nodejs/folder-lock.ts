@@ -7,11 +7,15 @@ import { ClusterError } from '../../base/errors.js';
 import { utf8Length } from '../../base/text.js';
 
 /**
- * Makes a folder one process's own.
+ * Locks a directory for this process, and returns the function that releases the lock. Rejects with `in-use` if another
+ * process holds it.
  *
- * Node has no file locks, and a file with a process number proves nothing: after a restart of a container the number is taken
- * again, and from another container it cannot be seen. A listening socket ends with its process, and everybody who sees the folder can ask it.
- * Each process puts its socket into the folder first and looks for others then, so of two that come at once at least one sees the other.
+ * Node.js has no file locks, and a PID file is unreliable: a restarted container reuses PIDs, and cannot see those of
+ * other containers. The lock is therefore a listening Unix socket. It closes when its process dies, and anyone who can
+ * see the directory can probe it.
+ *
+ * Each process creates its own socket before it scans for others, so if two start concurrently, at least one sees the
+ * other.
  */
 export async function lockFolder(folder: string): Promise<() => Promise<void>> {
   if (process.platform === 'win32') return lockByPipe(folder);
@@ -21,7 +25,7 @@ export async function lockFolder(folder: string): Promise<() => Promise<void>> {
     if (owner === undefined) return lock.release;
     await lock.release();
     if (attempt === attemptsMax) throw inUseError(folder, owner);
-    // Two that came at once both step back. Each waits for another time.
+    // Two concurrent processes may both back off, so retry after a random delay.
     await new Promise((resolve) => setTimeout(resolve, 20 + (randomBytes(1)[0] ?? 0)));
   }
 }
@@ -34,7 +38,10 @@ interface SocketLock {
   readonly release: () => Promise<void>;
 }
 
-/** The socket gets its name when it listens: before, it would look like one of a dead process. */
+/**
+ * Creates this process's lock socket. It is renamed into place only once it listens; otherwise it would be mistaken for
+ * a stale lock.
+ */
 async function putSocket(folder: string): Promise<SocketLock> {
   const name = `lock-${process.pid}-${randomBytes(6).toString('hex')}`;
   const server = createServer((socket) => socket.destroy());
@@ -58,7 +65,7 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-/** The number of the process that has the folder. Sockets of dead ones are removed. */
+/** Returns the PID of another process that holds the lock, if any. Removes stale sockets. */
 async function findOwner(folder: string, own: string): Promise<string | undefined> {
   for (const name of await readdir(folder)) {
     const owner = namePattern.exec(name)?.[1];
@@ -83,7 +90,10 @@ function answers(path: string): Promise<boolean> {
   });
 }
 
-/** The system takes paths of sockets up to about 100 bytes. Linux reaches any folder by a short one; other systems need a link. */
+/**
+ * Calls `use` with a path to `name` that fits the limit for socket paths, about 100 bytes. Long paths go through
+ * `/proc/self/fd` on Linux, and through a symlink elsewhere.
+ */
 async function atShortPath<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
   const path = join(folder, name);
   if (utf8Length(path) <= socketPathMax) return use(path);
@@ -96,7 +106,7 @@ async function atShortPath<T>(folder: string, name: string, use: (path: string) 
   }
 }
 
-/** The link is in a new folder that only this user can change. */
+/** Reaches the directory through a symlink, in a new temporary directory that only this user can modify. */
 async function throughLink<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
   const fits = utf8Length(join(tmpdir(), 'scalebus-XXXXXX/d', name)) <= socketPathMax;
   const place = await mkdtemp(join(fits ? tmpdir() : '/tmp', 'scalebus-'));
@@ -111,7 +121,9 @@ async function throughLink<T>(folder: string, name: string, use: (path: string) 
 
 const socketPathMax = 100;
 
-/** Windows has no sockets in folders; a pipe whose name stands for the folder does the same. */
+/**
+ * Windows has no sockets in the file system, so the lock is a named pipe whose name is a hash of the directory's path.
+ */
 async function lockByPipe(folder: string): Promise<() => Promise<void>> {
   const id = createHash('sha256')
     .update((await realpath(folder)).toLowerCase())

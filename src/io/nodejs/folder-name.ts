@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { isNodeName } from '../../base/ids.js';
 import { type FolderSign, signFiles, textToSign } from '../storage/machine/folder-sign.js';
 
-/** The name of the node that has last used a data folder. It is read at once, because a node has its name before it starts. */
+/**
+ * Returns the name of the node that last used a data directory. It reads synchronously, because a node needs its name
+ * before it starts.
+ */
 export function readFolderName(path: string): string | undefined {
   const name = signFiles.map((file) => findSign(join(path, file))).find((sign) => sign !== undefined)?.node;
   return name !== undefined && isNodeName(name) ? name : undefined;
@@ -13,7 +16,7 @@ function findSign(file: string): FolderSign | undefined {
   try {
     return textToSign(readFileSync(file, 'utf8'));
   } catch {
-    // The folder is new, or its opening reports what is wrong with this file.
+    // Either the directory is new, or the file is invalid, which is reported when the directory is opened.
     return undefined;
   }
 }

@@ -19,7 +19,7 @@ export interface JsonLoggerOptions {
   readonly fields?: LogFields;
 }
 
-/** Writes each report as a line of JSON: `time`, `level`, `text`, then its fields. */
+/** Writes each log entry as a line of JSON: `time`, `level`, `text`, then its fields. */
 export class JsonLogger implements Logger {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #level: LogLevel;
@@ -69,7 +69,7 @@ export class JsonLogger implements Logger {
 
 const names: ReadonlySet<string> = new Set<keyof JsonLoggerOptions>(['clock', 'level', 'write', 'fields']);
 
-/** The value in a form that JSON can carry. Never throws, because a log line must not end the process. */
+/** Converts a value to a JSON-safe form. Never throws, because logging must not crash the process. */
 export function toLoggable(value: unknown, hasStacks = true): unknown {
   try {
     const text = toJson(value, hasStacks);
@@ -79,7 +79,7 @@ export function toLoggable(value: unknown, hasStacks = true): unknown {
   }
 }
 
-/** `undefined` for a function or symbol, which the declared type of `stringify` leaves out. */
+/** Returns `undefined` for a function or symbol, which the declared return type of `JSON.stringify` omits. */
 function toJson(value: unknown, hasStacks: boolean): string | undefined {
   return JSON.stringify(value, (_, inner: unknown) => simplify(inner, hasStacks));
 }

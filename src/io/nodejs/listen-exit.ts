@@ -3,7 +3,10 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 const listeners = new Listeners<void>();
 const tell = (): void => listeners.tell();
 
-/** Calls the listener at `process.exit()` or a fatal exception. All listeners share one of the process, because Node.js warns at the eleventh. */
+/**
+ * Calls the listener on `process.exit()` or a fatal exception. All listeners share one `exit` handler, because Node.js
+ * warns about more than ten.
+ */
 export function listenExit(listener: () => void): Unlisten {
   if (listeners.size === 0) process.on('exit', tell);
   const unlisten = listeners.add(listener);

@@ -3,8 +3,9 @@ import { assert } from '../../base/assert.js';
 import type { Cipher } from '../../base/secrets.js';
 
 /**
- * AES-256-GCM (NIST SP 800-38D) with the OpenSSL of Node. An encrypted message is the nonce (12 bytes), the cipher text and the tag (16 bytes). Nonces are
- * random, so one key must not encrypt more than 2^32 messages (section 8.3). The owner of the key counts them.
+ * AES-256-GCM (NIST SP 800-38D) using Node's OpenSSL. An encrypted message consists of the nonce (12 bytes), the
+ * ciphertext and the tag (16 bytes). Nonces are random, so one key must not encrypt more than 2^32 messages (section
+ * 8.3). The owner of the key must count them.
  */
 export class NodeCipher implements Cipher {
   readonly overheadBytes: number = nonceBytes + tagBytes;
@@ -35,13 +36,16 @@ export class NodeCipher implements Cipher {
     try {
       decipher.final();
     } catch {
-      // OpenSSL throws when the tag is wrong. Nobody has seen the decrypted bytes.
+      // OpenSSL throws if authentication fails. The decrypted bytes are discarded without being exposed.
       return undefined;
     }
     return plain;
   }
 
-  /** Takes 256 random nonces at once, because one call to the system takes as long as encrypting a datagram. */
+  /**
+   * Returns a fresh nonce. Nonces are generated in batches of 256, because one call for random bytes takes as long as
+   * encrypting a datagram.
+   */
   #nextNonce(): Uint8Array {
     if (this.#nonceAt === this.#nonces.length) {
       randomFillSync(this.#nonces);

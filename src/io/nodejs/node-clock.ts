@@ -13,27 +13,34 @@ import { machineToWallMs } from '../../base/time/cautious-time.js';
 import { runOutside } from './async-context.js';
 
 /**
- * The timers of Node.js itself. A test runner may replace the global ones. The clock then sets both kinds, and the first one wins: a test can
- * advance a deadline, and `stop()` ends although nobody advances anything.
+ * The real timer functions of Node.js. A test runner may replace the global ones with fake timers. The clock then sets
+ * both a real and a fake timer, and the first to fire wins. A test can thus advance past a deadline, and `stop()` still
+ * completes if the fake time never advances.
  */
 let real = { ...timers };
-/** `undefined` if a test had replaced it before this file was loaded. */
+/** The real `setTimeout`, or `undefined` if a test had replaced it before this file was loaded. */
 const realSetTimeout = isReal(real.setTimeout) ? real.setTimeout : undefined;
 const realNow: unknown = Reflect.get(ownPerformance, 'now');
 const readRealNow = ownPerformance.now.bind(ownPerformance);
 
-/** Only the functions of Node.js have a getter for their promise form. */
+/** Whether a timer function is Node's own. Only those have a getter for `promisify.custom`. */
 function isReal(set: object): boolean {
   return Object.getOwnPropertyDescriptor(set, promisify.custom)?.get !== undefined;
 }
 
-/** `node:test` replaces the module too, maybe before this file was loaded. */
+/**
+ * Returns the real timers, capturing them again if the captured ones are fake. `node:test` also mocks the `timers`
+ * module, possibly before this file was loaded.
+ */
 function findRealTimers(): typeof real {
   if (!isReal(real.setTimeout) || !isReal(real.setImmediate)) real = { ...timers };
   return real;
 }
 
-/** How far the clock is ahead of a fake `performance.now`, which begins at 0 and stands still. Whole milliseconds, so that a delay stays exact. */
+/**
+ * Offset that is added to a fake `performance.now`, which starts at 0 and does not advance by itself. It belongs to one
+ * installed fake `setTimeout`, and is in whole milliseconds, so that delays stay exact.
+ */
 let fakeTime: { readonly setTimeout: unknown; aheadMs: number } | undefined;
 
 function findFakeTime(): { aheadMs: number } {
@@ -50,7 +57,10 @@ function isTimeFake(): boolean {
 let hasSeenFakeDate = false;
 let checkedDateNow: unknown;
 
-/** True once a test has replaced `Date.now`. It stays so, because the return to the real date is a jump too. */
+/**
+ * Whether a test has ever replaced `Date.now`. The result stays true, because restoring the real date makes the time
+ * jump too.
+ */
 export function wasDateFake(): boolean {
   const dateNow: unknown = Reflect.get(Date, 'now');
   if (dateNow !== checkedDateNow) hasSeenFakeDate ||= !String(dateNow).includes('[native code]');
@@ -62,15 +72,17 @@ function readNow(): number {
   return setTimeout === real.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
 }
 
-/** A test runner may replace `queueMicrotask`, but not the callbacks of a promise. */
+/** Used to schedule microtasks. A test runner may replace `queueMicrotask`, but not promise callbacks. */
 const settled = Promise.resolve();
 
 /**
- * The clock of this machine. Its timers do not keep the process alive. The end of a turn is the check phase of Node's event loop, after the
- * packets that have already arrived.
+ * The real clock. Its timers do not keep the process alive. A turn ends in the check phase of Node's event loop
+ * (`setImmediate`), after the pending I/O has been handled.
  */
 export class NodeClock implements Clock {
+  /** Callbacks that are queued for the end of the turn. */
   #runs: (() => void)[] = [];
+  /** True from scheduling `#endTurn` until it has finished. */
   #isPlanned = false;
 
   now(): MonotonicMs {
@@ -110,7 +122,10 @@ export class NodeClock implements Clock {
     if (this.#runs.push(run) === 1 && !this.#isPlanned) void settled.then(this.#endEarly);
   }
 
-  /** The runs of a turn serve many requests, so they must not inherit the context of the first one. */
+  /**
+   * Schedules `#endTurn`, in an empty async context: the callbacks of a turn serve many requests, and must not inherit
+   * the context of the first.
+   */
   #plan(): void {
     if (this.#isPlanned) return;
     this.#isPlanned = true;
@@ -132,8 +147,8 @@ export class NodeClock implements Clock {
   };
 
   /**
-   * Runs twice, so that a link still sends in this turn what a lane has written in it. Anything after that waits for the next turn, so that
-   * the loop always gets to read its packets.
+   * Drains the queue twice, so that a link still sends in this turn what a lane wrote during the first pass. Callbacks
+   * queued after that wait for the next turn, so that they cannot starve I/O.
    */
   readonly #endTurn = (): void => {
     try {
@@ -155,15 +170,15 @@ export class NodeClock implements Clock {
         run();
       }
     } finally {
-      // The runs after one that threw still come.
+      // If a callback threw, requeue the callbacks after it.
       if (done < runs.length) this.#runs = [...runs.slice(done), ...this.#runs];
     }
   };
 }
 
 /**
- * The same clock with timers that keep the process alive. It is for deadlines of a caller: a program that awaits an answer must not end
- * before it has the answer or an error.
+ * Wraps a clock so that its timers keep the process alive. Used for a caller's deadlines: a program that awaits a
+ * response must not exit before it gets the response or an error.
  */
 export function holdProcess(clock: NodeClock): Clock {
   return {
@@ -174,7 +189,7 @@ export function holdProcess(clock: NodeClock): Clock {
   };
 }
 
-/** The longest delay of a timer in Node. A longer one would fire at once. */
+/** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
 const delayMaxMs = 0x7fff_ffff;
 
 class Timer {
@@ -202,7 +217,10 @@ class Timer {
     return this.#holdsProcess ? timeout : timeout.unref();
   }
 
-  /** Returns the real timer. */
+  /**
+   * Starts both a fake and a real timer, and returns the real one. The first to fire cancels the other. If the real one
+   * wins, the clock's offset is advanced to the deadline.
+   */
   #startBoth(delayMs: number): NodeJS.Timeout {
     const setFake = setTimeout;
     if (setFake === findRealTimers().setTimeout) return setFake(this.#expire, delayMs);
@@ -215,7 +233,7 @@ class Timer {
     }, delayMs);
     if (!this.#holdsProcess) fake.unref();
     this.#cancelFake = () => {
-      // Only the fakes that have set a timer can clear it.
+      // A fake timer can be cleared only while the fake implementation that created it is installed.
       if (isWaiting && setTimeout === setFake) clearTimeout(fake);
       isWaiting = false;
     };
@@ -229,7 +247,8 @@ class Timer {
   }
 
   readonly #expire = (): void => {
-    // Node rounds to whole milliseconds and may fire early; and a delay above the longest one takes several timers.
+    // Restart if the time is not due yet: Node.js rounds to whole milliseconds and may fire early, and a delay above
+    // `delayMaxMs` takes several timers.
     if (readNow() < this.#at) this.#timeout = this.#start();
     else this.#fire();
   };

@@ -8,7 +8,7 @@ import { findSystemCode } from '../transport/transport-errors.js';
 import { fileMode, folderMode } from './private-folder.js';
 import { fromDiskName, repeatWhileBlocked, toDiskPath } from './windows-files.js';
 
-/** A data folder on a real disk. */
+/** A data directory on a real disk. */
 export class NodeFiles implements Files {
   readonly #root: string;
 
@@ -30,7 +30,7 @@ export class NodeFiles implements Files {
       return Promise.all(
         (entries ?? []).map(async (entry) => ({
           name: fromDiskName(entry.name),
-          // A file that is removed meanwhile has no bytes either.
+          // A file that was removed after `readdir` is listed with size 0.
           bytes: entry.isFile() ? ((await stat(join(path, entry.name)).catch(ignoreMissing))?.size ?? 0) : 0,
         })),
       );
@@ -62,7 +62,7 @@ export class NodeFiles implements Files {
 
   syncFolder(path: string): Promise<void> {
     const place = this.#path(path);
-    // Windows cannot open a folder, and keeps names without it.
+    // Windows cannot open a directory, and persists directory entries without a sync.
     if (process.platform === 'win32') return Promise.resolve();
     return attempt(place, async () => {
       const folder = await open(place, 'r');
@@ -137,7 +137,10 @@ class NodeFile implements OpenFile {
     throw toFileError(this.#path, cause);
   };
 
-  /** The system may write less than it was asked to, say just before the disk is full; the next write tells why. */
+  /**
+   * Completes a short write. The system may write only part of the bytes, such as just before the disk is full; the
+   * next write then reports the error.
+   */
   async #writeRest(parts: readonly Uint8Array[], at: number, written: number): Promise<void> {
     let start = 0;
     for (const part of parts) {
@@ -149,7 +152,7 @@ class NodeFile implements OpenFile {
   }
 }
 
-/** Runs a file call and gives its error one of our codes. */
+/** Runs a file operation, and converts its error to a `ClusterError`. */
 async function attempt<T>(path: string, call: () => Promise<T>): Promise<T> {
   try {
     return await call();

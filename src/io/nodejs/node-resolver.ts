@@ -1,4 +1,5 @@
-// The whole module: `dns.setServers` replaces its functions. Named imports, and those of `node:dns/promises`, may keep the old ones.
+// Import the whole module, because `dns.setServers` replaces its functions. Named imports and `node:dns/promises` may
+// keep the old ones.
 import dns from 'node:dns';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -6,7 +7,10 @@ import type { HostResolver } from '../transport/host-resolver.js';
 import type { Address } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 
-/** Looks up seeds and host names with the operating system's name service, its environment and its files. Caches nothing. */
+/**
+ * Resolves seeds and host names through the operating system's resolver, environment variables and files. Caches
+ * nothing.
+ */
 export class NodeResolver implements HostResolver {
   readonly #environment: Readonly<Record<string, string | undefined>>;
 
@@ -39,5 +43,5 @@ export class NodeResolver implements HostResolver {
   }
 }
 
-/** A list of seeds is short, but a wrong path may name a large file. */
+/** Maximum size of a seed list that is decoded. Real lists are short, but a wrong path may point to a large file. */
 const listBytesMax = 65_536;

@@ -7,7 +7,7 @@ export const nodeScrypt: Scrypt = (password, salt, cost) =>
     scrypt(password, salt, 32, toOptions(cost), (error, hash) => (error === null ? resolve(hash) : reject(error)));
   });
 
-/** The same on this thread, for a simulated clock, which does not wait for other threads. */
+/** Synchronous scrypt for simulations, whose clock does not wait for other threads. */
 export const blockingScrypt: Scrypt = async (password, salt, cost) => scryptSync(password, salt, 32, toOptions(cost));
 
 function toOptions({ ln, r, p }: ScryptCost): ScryptOptions {

@@ -12,7 +12,7 @@ export class NodeSecrets implements Secrets {
   }
 
   isEqual(left: Uint8Array, right: Uint8Array): boolean {
-    // The length may be compared openly, because both sides know the algorithm.
+    // The length need not be compared in constant time, because the algorithm determines it.
     return left.length === right.length && timingSafeEqual(left, right);
   }
 }

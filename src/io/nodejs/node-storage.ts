@@ -6,7 +6,7 @@ import { NodeFiles } from './node-files.js';
 import { NodeSecrets } from './node-secrets.js';
 import { makePrivate } from './private-folder.js';
 
-/** Opens a data folder on this machine. Loaded only by nodes that have one. */
+/** Opens a data directory on the local disk. Only nodes that have a data directory load this module. */
 export async function openFolderAt(
   path: string,
   parts: Pick<DataFolderParts, 'clock' | 'logger' | 'metrics' | 'nodeName'>,

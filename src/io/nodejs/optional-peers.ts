@@ -1,6 +1,6 @@
 /**
- * Loads the packages that only some programs need. `peerDependencies` allows every version of them, because npm would otherwise refuse to
- * install scalebus beside a version that the program uses for something else. So their versions are checked here.
+ * Loads optional peer dependencies and checks their versions. `peerDependencies` allows any version, because npm would
+ * otherwise refuse to install scalebus next to a version that the program uses for something else.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -20,7 +20,7 @@ import type * as Flowable from 'rsocket-flowable';
 import type * as Serial from 'serialport';
 import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
 
-/** What `loadPeer` gives for each name. */
+/** The result of `loadPeer` for each name. */
 export interface Peers {
   readonly kafka: typeof Kafka;
   readonly mysql: Pick<typeof Mysql, 'createConnection'>;
@@ -38,11 +38,17 @@ export interface Peers {
 }
 
 interface Peer<Loaded> {
-  /** The words after `npm install`. */
+  /** The arguments for `npm install` that error messages suggest. */
   readonly install: string;
-  /** For each package, the first version that works, and the first later one that is known not to. */
+  /**
+   * Supported range of each package: the first version that works, and optionally the first later one that is known not
+   * to.
+   */
   readonly versions: Readonly<Record<string, readonly [from: string, below?: string]>>;
-  /** Each `import()` has a fixed name and its own `catch`. So a bundler takes the package if it is there, and does not demand it. */
+  /**
+   * Imports the packages. Each `import()` has a literal name and its own `catch`, so that a bundler includes the
+   * package if it is installed, but does not require it.
+   */
   load(fail: (cause: unknown) => never): Promise<Loaded>;
 }
 
@@ -105,13 +111,17 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   },
 };
 
-/** These stay in memory, whatever is installed later. */
+/**
+ * Peers that are already loaded. Their versions are not checked again, because they stay in memory whatever is
+ * installed later.
+ */
 const loaded = new Set<keyof Peers>();
 
 /**
- * Loads an optional package. Rejects with `invalid-options`, and says what to install, if it is missing or its version does not work.
+ * Loads an optional package. If it is missing or its version is unsupported, rejects with `invalid-options` and says
+ * what to install.
  *
- * @param user - Begins the message, such as `this bridge`.
+ * @param user - The subject of the error message, such as `this bridge`.
  */
 export async function loadPeer<Name extends keyof Peers>(name: Name, user: string): Promise<Peers[Name]> {
   const peer = peers[name];
@@ -126,14 +136,17 @@ export async function loadPeer<Name extends keyof Peers>(name: Name, user: strin
   const library = await peer.load((cause) => {
     const isMissing = String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND');
     const fault = isMissing ? 'needs a client library' : `cannot load its client library (${errorText(cause)})`;
-    // Node.js remembers an import that failed, until its process ends.
+    // A restart is needed because Node.js caches a failed import until the process exits.
     throw new ClusterError('invalid-options', `${user} ${fault}: ${install}, then restart the node`, { cause });
   });
   loaded.add(name);
   return library;
 }
 
-/** Says what `loadPeer` would reject with. It does not load a package that is installed in a version that works. */
+/**
+ * Returns the message with which `loadPeer` would reject, if any. A package that is installed in a supported version is
+ * not loaded.
+ */
 export async function findPeerFault(name: keyof Peers, user: string): Promise<string | undefined> {
   if (Object.entries(peers[name].versions).every(([part, range]) => isInRange(findVersion(part) ?? '0', range))) {
     return undefined;
@@ -146,9 +159,12 @@ function isInRange(version: string, [from, below]: readonly [from: string, below
   return !isBefore(version, from) && (below === undefined || isBefore(version, below));
 }
 
-/** Reads the file itself, because Node.js would remember it. A package inside of a bundle has no file, and is not checked. */
+/**
+ * Reads the installed version directly from `package.json`, because an import would be cached. Returns `undefined` if
+ * there is no such file, as for a bundled package.
+ */
 function findVersion(name: string): string | undefined {
-  // A bundle in the format of CommonJS has no URL.
+  // A CommonJS bundle has no `import.meta.url`.
   const folders = URL.canParse(import.meta.url) ? createRequire(import.meta.url).resolve.paths(name) : [];
   const file = folders?.map((folder) => join(folder, name, 'package.json')).find((path) => existsSync(path));
   return file === undefined ? undefined : String(readField(JSON.parse(readFileSync(file, 'utf8')), 'version'));

@@ -6,21 +6,27 @@ import type { Sliced } from '../../base/time/slices.js';
 import { shareOfHeap } from '../../base/heap-table.js';
 import { readHeapLimit } from './read-heap.js';
 
-/** `parseJson` for a payload that nothing has weighed. Throws `too-large` if its parts would take more of the heap than a value of an account may. */
+/**
+ * `parseJson` for a payload whose memory use has not been estimated yet. Throws `too-large` if the parsed value would
+ * exceed the `decodedValue` share of the heap.
+ */
 export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapLimit()): unknown {
   const bytesMax = shareOfHeap('decodedValue', heapLimitBytes);
   if (!hasHeavierParts(text, bytesMax)) return parseJson(text);
   throw new ClusterError('too-large', `the parts of this JSON would take more than ${bytesMax} bytes of memory`);
 }
 
-/** Gives what `parseWithinHeap` gives, with pauses, or `undefined`: then that function decides, and finds the words for an error. */
+/**
+ * Like `parseWithinHeap`, but yields between slices. Returns `undefined` on any problem; the caller then falls back to
+ * `parseWithinHeap`, which returns the value or throws the proper error.
+ */
 export function* findJsonInSlices(text: string): Sliced<unknown> {
   yield;
   if (yield* weighInSlices(text, shareOfHeap('decodedValue', readHeapLimit()))) return undefined;
   try {
     return yield* parseExactJsonInSlices(text);
   } catch {
-    // It may be JSON with `NaN`, which `parseJson` mends.
+    // The input may be JSON with `NaN`, which only `parseJson` accepts.
     return undefined;
   }
 }

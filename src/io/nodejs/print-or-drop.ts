@@ -1,23 +1,30 @@
 /**
- * Writes to standard error, and drops the text if that fails, as with a full disk or a closed pipe. Node.js keeps the standard streams open
- * after an error, so the next text is tried again. Errors of the program's own writes stay its own to handle.
+ * Writes to standard error, and drops the output if that fails, as with a full disk or a closed pipe. Node.js keeps the
+ * standard streams open after an error, so the next write is attempted normally. Errors of the host program's own
+ * writes are not suppressed.
  */
 export function printOrDrop(text: string): void {
   process.stderr.write(text, expectError);
 }
 
-/** The callback of a write comes before its `error` event, which ends the process unless it has a listener. */
+/**
+ * Suppresses the `error` event of a failed write, which would crash the process without a listener. The write callback
+ * runs before that event.
+ */
 function expectError(error: Error | null | undefined): void {
   if (error === null || error === undefined) return;
-  // Another listener is not enough, because that of `pipe` throws the error again.
+  // Check for our own listener, because the one that `pipe` installs rethrows the error.
   if (!process.stderr.listeners('error').includes(dropError)) process.stderr.once('error', dropError);
 }
 
-/** Keeps the process alive at all write errors of both outputs. It is for a process that we own, and not for that of a program. */
+/**
+ * Ignores all write errors on standard output and standard error. Call it only in a process that scalebus owns, never
+ * when it runs as a library.
+ */
 export function dropOutputErrors(): void {
   for (const output of [process.stdout, process.stderr]) output.on('error', dropError);
 }
 
 function dropError(): void {
-  // The place to report the error is the output that has failed, and serving matters more than a line of the log.
+  // The error could only be reported on the output that has failed, and serving matters more than a log line.
 }

@@ -1,7 +1,10 @@
 import { hostname, networkInterfaces, userInfo } from 'node:os';
 import type { ProcessFacts } from '../../base/process-facts.js';
 
-/** Facts of this process. The MAC address is from the network card with the address `host`, or else from the first card. */
+/**
+ * Reads information about this process and its machine. The MAC address is that of the external interface with the
+ * address `host`, or else of the first external interface.
+ */
 export function readProcessFacts(host: string): ProcessFacts {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const cards = all.filter(({ internal }) => !internal);
@@ -22,12 +25,12 @@ export function readUserName(): string | undefined {
   return env['SUDO_USER'] ?? env['USER'] ?? env['USERNAME'];
 }
 
-/** The name of the system's user as whom this process runs. */
+/** The name of the operating system user that this process runs as. */
 export function readProcessUser(): string | undefined {
   try {
     return userInfo().username;
   } catch {
-    // A container may run as a number that has no name.
+    // A container may run under a UID that has no user name.
     return undefined;
   }
 }

@@ -3,17 +3,18 @@ import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { type Address, findAddress } from '../../base/address.js';
 import type { Logger } from '../../base/logger.js';
 
-/** What the choice of an address needs of the machine. */
+/** The system services that `findPublicHost` uses. */
 export interface HostSources {
   readonly interfaces: () => Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-  /** The own address from which packets to another host leave, or `undefined` when there is no way to it. */
+  /** Returns the local source address of packets to `to`, or `undefined` if there is no route. */
   readonly findRoute: (to: Address) => Promise<string | undefined>;
   readonly logger: Pick<Logger, 'warn'>;
 }
 
 /**
- * The address by which others reach this machine: the one from which packets to the seeds leave. Without seeds it is the first address that
- * does not belong to a bridge of containers or virtual machines; every machine has the same address there.
+ * Chooses the address at which other nodes reach this machine: the source address of the route to a seed. Without such
+ * a route, it takes the best-ranked address. Bridges of containers and virtual machines rank low, because they have the
+ * same address on every machine.
  */
 export async function findPublicHost(seeds: readonly string[], sources: HostSources): Promise<string> {
   const candidates = listCandidates(sources.interfaces());
@@ -34,14 +35,14 @@ export async function findPublicHost(seeds: readonly string[], sources: HostSour
   return first.address;
 }
 
-/** Asks this machine. */
+/** Returns the `HostSources` of the real machine. */
 export function hostSources(logger: Pick<Logger, 'warn'>): HostSources {
   return { interfaces: networkInterfaces, findRoute, logger };
 }
 
-/** Seeds whose route is looked up. */
+/** Maximum number of seeds whose route is looked up. */
 const routesMax = 3;
-/** Looking up the name of a seed may take longer than a start should wait. */
+/** Timeout of a route lookup, so that slow name resolution of a seed does not delay the start. */
 const routeTimeoutMs = 1000;
 
 interface Candidate {
@@ -49,7 +50,7 @@ interface Candidate {
   readonly rank: number;
 }
 
-/** The addresses that others may reach, the likeliest first. */
+/** Lists the addresses that other machines may be able to reach, the most likely first. */
 function listCandidates(interfaces: ReturnType<HostSources['interfaces']>): readonly Candidate[] {
   return Object.entries(interfaces)
     .flatMap(([name, addresses = []]) => addresses.map((one) => ({ name, ...one })))
@@ -59,7 +60,7 @@ function listCandidates(interfaces: ReturnType<HostSources['interfaces']>): read
 }
 
 function rankOf(name: string, address: string): number {
-  // An adapter without DHCP.
+  // A link-local address, which an adapter assigns itself when DHCP fails.
   if (address.startsWith('169.254.')) return 2;
   return bridgeNames.test(name) ? 1 : 0;
 }
@@ -67,7 +68,7 @@ function rankOf(name: string, address: string): number {
 /** Interfaces that Docker, Podman, libvirt, LXC, Kubernetes, VMware and VirtualBox make on their host. */
 const bridgeNames = /^(?:docker|br-|veth|podman|virbr|lxc|lxd|cni|flannel|cali|vmnet|vboxnet|vEthernet)/;
 
-/** Connecting a UDP socket asks the system for the route and sends nothing. */
+/** Finds the source address of the route by connecting a UDP socket, which sends no packet. */
 function findRoute({ host, port }: Address): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');

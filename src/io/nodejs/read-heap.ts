@@ -10,12 +10,19 @@ const listeners = new Set<(reading: Reading) => void>();
 let knownLimitBytes: number | undefined;
 let knownMemoryBytes: number | undefined;
 let isObserving = false;
+/** Size of the old generation after the last major GC. */
 let survivedBytes = 0;
 let collectedAtMs = 0;
-/** A heap that grows near its limit is collected far more often. */
+/**
+ * Time since the last major GC after which a reading is marked `isOld`. A heap that approaches its limit is collected
+ * far more often.
+ */
 const freshMs = 10_000;
 
-/** Reads the old part of this process's heap. Its present size includes garbage, so the size after the last full collection bounds it. */
+/**
+ * Estimates the live size of the old generation. Its current size includes garbage, so the estimate is capped at the
+ * size after the last major GC.
+ */
 export function readHeap(): Reading {
   if (!isObserving) {
     isObserving = true;
@@ -34,24 +41,24 @@ export function readHeap(): Reading {
   };
 }
 
-/** Calls the listener after each full collection of garbage. */
+/** Calls the listener after each major GC. */
 export function watchHeap(listener: (reading: Reading) => void): Unlisten {
   readHeap();
   listeners.add(listener);
   return () => void listeners.delete(listener);
 }
 
-/** The bytes of the heap at which this process ends. */
+/** Returns the heap size at which this process runs out of memory. */
 export function readHeapLimit(): number {
   return (knownLimitBytes ??= findLimitBytes());
 }
 
-/** Reads all memory of this process. Its limit is that of its container, or else the memory of the machine. */
+/** Reads the total memory use of this process. The limit is that of its container, or else the machine's memory. */
 export function readMemory(): { residentBytes: number; externalBytes: number; limitBytes: number } {
-  // Without a limit, Node.js gives 0 or a huge number.
+  // Without a container limit, `constrainedMemory` returns 0 or a huge number.
   knownMemoryBytes ??= Math.min(totalmem(), process.constrainedMemory() || Infinity);
   return {
-    // It is read from a file, so only when it is needed.
+    // A getter, because reading the resident size opens a file.
     get residentBytes() {
       return readResidentBytes();
     },
@@ -60,7 +67,10 @@ export function readMemory(): { residentBytes: number; externalBytes: number; li
   };
 }
 
-/** The flags that Node.js was started with. V8 also accepts underscores in their names, which are hyphens here. */
+/**
+ * Returns the flags that Node.js was started with. Underscores, which V8 also accepts in flag names, are normalized to
+ * hyphens.
+ */
 export function readNodeFlags(): string {
   return [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-');
 }
@@ -69,7 +79,7 @@ function readResidentBytes(): number {
   try {
     return process.memoryUsage.rss();
   } catch {
-    // A process that has run out of files cannot open that one. What V8 knows is the larger part.
+    // `rss()` fails when the process has run out of file descriptors. V8's own figures cover most of the memory.
     const { total_physical_size: heapBytes, external_memory: externalBytes } = getHeapStatistics();
     return heapBytes + externalBytes;
   }
@@ -80,7 +90,10 @@ function readOldBytes(): number {
   return spaces.reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
-/** The limit that V8 reports includes the young objects, which matters in a small heap. */
+/**
+ * Prefers `--max-old-space-size`, because the limit that V8 reports includes the young generation, which is significant
+ * in a small heap.
+ */
 function findLimitBytes(): number {
   const megabytes = Number([...readNodeFlags().matchAll(/--max-old-space-size=(\d+)/g)].at(-1)?.[1] ?? 0);
   return Math.min(getHeapStatistics().heap_size_limit, megabytes > 0 ? megabytes * 2 ** 20 : Infinity);

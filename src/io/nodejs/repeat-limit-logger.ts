@@ -6,43 +6,45 @@ import { includesLevel, type LogFields, type Logger, type LogLevel } from '../..
 import { toJson as toPlainJson } from '../../base/plain-json.js';
 import { toLoggable } from './json-logger.js';
 
-/** A line of the log. */
+/** A log entry. */
 export interface Notice {
   readonly level: LogLevel;
   readonly text: string;
   readonly fields: LogFields;
-  /** How many more notices of the same text came since the last one that was printed. */
+  /** Number of entries with the same message that were suppressed since the last printed one. */
   readonly repeats: number;
 }
 
-/** The level that a logger has now. */
+/** The current level of a logger. */
 export interface LevelState {
   readonly level: LogLevel;
-  /** The level of its options. */
+  /** The level that the logger was configured with. */
   readonly defaultLevel: LogLevel;
-  /** Time until it goes back to `defaultLevel`, if the level was changed. */
+  /** Time until the level reverts to `defaultLevel`. Set only while the level is overridden. */
   readonly leftMs?: number;
 }
 
 type PrinterClock = Pick<Clock, 'now' | 'wallMs' | 'setTimer'>;
 type Print = (notice: Notice, timeMs: number) => void;
 
-/** Notices of one text that are compared, and printed if they differ. Further ones are only counted. */
+/** Number of entries per message that are compared, and printed if they differ. Later ones are only counted. */
 const comparedMax = 5;
-/** How often the count of further notices of one text is printed. */
+/** Interval at which the count of suppressed entries is printed for each message. */
 const repeatPeriodMs = 60_000;
-/** Texts that are counted separately. Further texts share one count. */
+/** Maximum number of distinct messages that are counted separately. All further messages share one count. */
 const textsMax = 256;
 
 /**
- * Prints the lines up to its level. An `error` or `warn` that repeats prints one line, or up to five if they differ, and then one line each minute that
- * says how often it came. The levels `info` and `debug` have no such limit.
+ * A logger that suppresses repeated errors and warnings. It prints the first entry of a message, or up to five if their
+ * fields differ, and then one summary per minute with the number of repeats. `info` and `debug` entries are filtered
+ * only by level.
  */
 export class RepeatLimitLogger implements Logger {
   readonly #clock: PrinterClock;
   readonly #print: (notice: Notice) => void;
   readonly #series = new Map<string, Series>();
   readonly #defaultLevel: LogLevel;
+  /** The temporary level that `setLevel` has set, if any. */
   #change: { readonly level: LogLevel; readonly untilMs: number; readonly cancel: CancelTimer } | undefined;
 
   constructor(clock: PrinterClock, print: Print, level: LogLevel = 'warn') {
@@ -60,7 +62,10 @@ export class RepeatLimitLogger implements Logger {
     return this.#change?.level ?? this.#defaultLevel;
   }
 
-  /** Sets another level for some time. It replaces an earlier change. `log` is the logger of the node, which adds its name to the lines about that. */
+  /**
+   * Overrides the level for `durationMs`, replacing any earlier override. The change is reported through `log`, the
+   * node's logger, which adds the node name.
+   */
   setLevel(level: LogLevel, durationMs: number, log: Logger): void {
     this.#change?.cancel();
     const untilMs = after(this.#clock.now(), durationMs);
@@ -68,7 +73,7 @@ export class RepeatLimitLogger implements Logger {
     log.info('the log level was changed', { to: level, durationMs, requested: true });
   }
 
-  /** Goes back to the level of the options. */
+  /** Reverts to the configured level. */
   resetLevel(log: Logger): void {
     if (this.#change === undefined) return;
     this.#change.cancel();
@@ -84,7 +89,10 @@ export class RepeatLimitLogger implements Logger {
     if (includesLevel(this.#level, 'warn')) this.#take({ level: 'warn', text, fields, repeats: 0 });
   }
 
-  /** Lines that a person has asked for, such as by an option, are printed at every level. They have the field `requested: true`. */
+  /**
+   * Entries with the field `requested: true` are printed at every level. The field marks output that the user has
+   * enabled, such as by an option.
+   */
   info(text: string, fields: LogFields = {}): void {
     if (fields['requested'] !== true && !includesLevel(this.#level, 'info')) return;
     const { requested: _requested, ...shown } = fields;
@@ -105,7 +113,8 @@ export class RepeatLimitLogger implements Logger {
     }
     const { handlerStack, ...fields } = notice.fields;
     series.last = { ...notice, fields };
-    // `StackLimit` has let this stack pass, so it may be another bug with the same text.
+    // Always print an entry with a stack. `StackLimit` has let it through, so it may be a different bug with the same
+    // message.
     if (isNew(series, series.last) || handlerStack !== undefined) this.#print(notice);
     else series.repeats += 1;
   }
@@ -126,7 +135,7 @@ export class RepeatLimitLogger implements Logger {
   }
 }
 
-/** The notices of one text. */
+/** Suppression state of one message. It is dropped after a period without repeats. */
 interface Series {
   compared: number;
   readonly lines: Set<string>;
@@ -134,7 +143,10 @@ interface Series {
   last: Notice;
 }
 
-/** Says whether a notice differs from the ones before. The work is limited, because a fault may come with every event. */
+/**
+ * Whether an entry differs from the earlier ones of its series. Only `comparedMax` entries are compared, because an
+ * error may recur with every event.
+ */
 function isNew(series: Series, notice: Notice): boolean {
   if (series.compared === comparedMax) return false;
   series.compared += 1;
@@ -144,12 +156,15 @@ function isNew(series: Series, notice: Notice): boolean {
   return true;
 }
 
-/** A notice as one line of text, with the stack of a handler indented below it. The printer says which node it is from. */
+/** Formats an entry as one line, with a handler's stack indented below it. The caller adds the node name. */
 export function noticeToLine({ level, ...notice }: Notice, timeMs: number): string {
   return `${timeToText(timeMs)} ${levelToKind(level)}  ${noticeToText(notice)}`;
 }
 
-/** A notice as one line of JSON. Scripts read `kind` and the fields, so a field that is named `time` or `level` keeps its value. */
+/**
+ * Formats an entry as one line of JSON. Scripts read `kind` and the fields, so a field named `time` or `level` takes
+ * precedence over the entry's own.
+ */
 export function noticeToJson({ level, text, fields, repeats }: Notice, timeMs: number): string {
   const shown = Object.fromEntries(
     Object.entries(fields)
@@ -166,7 +181,7 @@ function levelToKind(level: LogLevel): string {
   return level === 'warn' ? 'warning' : level;
 }
 
-/** A notice as text without time and level, for a logger that writes its own. */
+/** Formats an entry without time and level, for a logger that adds them itself. */
 export function noticeToText({ text, fields: { handlerStack, ...fields }, repeats }: Omit<Notice, 'level'>): string {
   const shown = Object.entries(fields)
     .filter(([name, value]) => value !== undefined && name !== 'nodeName')
@@ -176,19 +191,19 @@ export function noticeToText({ text, fields: { handlerStack, ...fields }, repeat
   return [[text, ...shown, ...more].join('  '), ...stack].map((line) => escapeControls(line)).join('\n  ');
 }
 
-/** Never throws, whatever a program has thrown or logged. */
+/** Formats a field value. Never throws, whatever value a program has thrown or logged. */
 export function fieldToText(value: unknown): string {
   if (typeof value === 'string') return value;
   if (isError(value)) return errorText(value);
   try {
     return toJson(value) ?? String(value);
   } catch {
-    // A cycle, a big integer, or a method of the program that throws.
+    // The value has a cycle, a `bigint`, or a method that throws.
     return `a value of type ${typeof value} that cannot be printed`;
   }
 }
 
-/** `undefined` for a function or symbol, which the declared type of `stringify` leaves out. */
+/** Returns `undefined` for a function or symbol, which the declared return type of `JSON.stringify` omits. */
 function toJson(value: unknown): string | undefined {
   return JSON.stringify(value);
 }

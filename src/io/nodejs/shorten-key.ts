@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 
-/** A text that stays is shorter, so it never equals a digest. */
+/** Length of a SHA-512 digest in hex. Only shorter strings are left unhashed, so they cannot collide with a digest. */
 const digestLength = 128;
 
-/** A text of at most 128 characters that stands for a topic, id or key in memory. */
+/** Returns an in-memory key of at most 128 characters for a topic, id or key. Long strings are hashed. */
 export function shortenKey(text: string): string {
   return text.length < digestLength ? text : createHash('sha512').update(text).digest('hex');
 }

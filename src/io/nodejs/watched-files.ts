@@ -6,11 +6,14 @@ import type { Logger } from '../../base/logger.js';
 import { decodeTextFile } from '../../config/text-file.js';
 
 /**
- * Files that are read again when they change. It compares their times and sizes, because events of the file system miss the exchange of a symbolic
- * link, by which certbot and Kubernetes renew files.
+ * Reloads files when they change. It polls their inode, size and change time, because file system events miss the
+ * symlink swap with which certbot and Kubernetes renew files.
+ *
+ * A changed file is reloaded once two consecutive polls agree, so that a partly written file is not used. If a reload
+ * fails, the previous value stays in effect.
  */
 export class WatchedFiles {
-  /** Those of this process that watch something. A signal is for all of them. */
+  /** All instances in this process that are polling. A reload signal applies to all of them. */
   static readonly #running = new Set<WatchedFiles>();
   readonly clock: Clock;
   readonly #logger: Logger;
@@ -25,7 +28,10 @@ export class WatchedFiles {
     this.#logger = logger;
   }
 
-  /** Reads every watched file of this process now, as after a change. Resolves with the paths that were read; the other ones are logged. */
+  /**
+   * Reloads every watched file of this process immediately. Resolves with the paths that were reloaded; failures are
+   * logged.
+   */
   static async readAllNow(): Promise<readonly string[]> {
     const reads = [...WatchedFiles.#running].flatMap((files) =>
       files.#watches.map(async (watch) => {
@@ -37,8 +43,11 @@ export class WatchedFiles {
   }
 
   /**
-   * Calls `read` with the texts of files, now and after each change. The result gives its last good value. Rejects with `invalid-options`.
-   * `onSettled` follows when nobody writes them any more: after the first reading, after `reload`, and when a change has lasted for a while.
+   * Calls `read` with the contents of the files, now and after each change. Resolves with a getter for the last
+   * successful result. Rejects with `invalid-options`.
+   *
+   * `onSettled` is called when the files are assumed to be completely written: after the first read, after `reload`,
+   * and when a changed file has been stable for `settleMs`.
    */
   async watch<T>(paths: readonly string[], read: (...texts: string[]) => T, onSettled?: () => void): Promise<() => T> {
     const stamp = await stampOf(paths);
@@ -58,17 +67,22 @@ export class WatchedFiles {
     return () => value;
   }
 
-  /** Reads all files now. Rejects with `invalid-options`; what could not be read keeps its value. */
+  /**
+   * Reloads all files immediately. Rejects with `invalid-options`; files that cannot be read keep their previous value.
+   */
   async reload(): Promise<void> {
     await Promise.all(this.#watches.map(({ reload, onSettled }) => reload().then(onSettled)));
   }
 
-  /** The error of the last reading, if that has failed. `paths` MUST be the array that `watch` was given. */
+  /**
+   * Returns the error of the last reload, if it failed. `paths` MUST be the same array object that was passed to
+   * `watch`.
+   */
   failuresOf(paths: readonly string[]): readonly unknown[] {
     return this.#failures.has(paths) ? [this.#failures.get(paths)] : [];
   }
 
-  /** Calls `run` at the stop, or at once after it. */
+  /** Calls `run` on `stop`, or immediately if already stopped. */
   onStop(run: () => void): void {
     if (this.#isStopped) run();
     else this.#onStop.push(run);
@@ -97,7 +111,7 @@ export class WatchedFiles {
       watch.settlesAt = Infinity;
       watch.onSettled?.();
     }
-    // A file that still changes may be written only in part.
+    // Wait until the stamp is stable, because a file that is still changing may be partly written.
     if (watch.seen !== before || watch.seen === watch.loaded) return;
     await this.#read(watch);
   }
@@ -120,12 +134,18 @@ interface Watch {
   readonly paths: readonly string[];
   readonly reload: () => Promise<void>;
   readonly onSettled: (() => void) | undefined;
+  /** When `onSettled` is due, or `Infinity` if it is not. */
   settlesAt: number;
+  /** Stamp of the files at the last attempt to load them. */
   loaded: string;
+  /** Stamp of the files at the last poll. */
   seen: string;
 }
 
-/** A change counts at its second check, so a user who leaves a password file is revoked within a second. */
+/**
+ * Poll interval. A change takes effect at the second poll, so a user who is removed from a password file is revoked
+ * within a second.
+ */
 const periodMs = 450;
 
 async function stampOf(paths: readonly string[]): Promise<string> {
@@ -135,7 +155,7 @@ async function stampOf(paths: readonly string[]): Promise<string> {
   return (await Promise.all(stamps)).join();
 }
 
-/** Calls `read` with the texts of files, once. Rejects with `invalid-options`. */
+/** Calls `read` once with the contents of the files. Rejects with `invalid-options`. */
 export async function readFiles<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<T> {
   try {
     return read(...(await Promise.all(paths.map(readText))));

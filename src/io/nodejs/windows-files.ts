@@ -1,16 +1,20 @@
-/** What the files of Windows need: other names for those that it reserves, and patience with virus scanners. */
+/** Workarounds for files on Windows: escaping of reserved names, and retries while a virus scanner holds a file. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { findSystemCode } from '../transport/transport-errors.js';
 
-/** The first letter of the name of a device, such as `aux` or `nul.x`, and a dot at the end. */
+/**
+ * Matches the characters to escape: the first letter of a reserved device name, such as `aux` or `nul.x`, and a
+ * trailing dot.
+ */
 const reserved = /^(?=(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)).|(?<=.)\.$/g;
 
 /**
- * The place of a path of the data folder on the disk. On Windows a reserved character is written as `%` and two digits, because most programs
- * there could not copy or delete the file. A file that exists in the other form stays in use, so a folder can come from any system or release.
+ * Maps a path inside the data directory to its path on disk. On Windows, reserved names are percent-escaped, because
+ * most programs there could not copy or delete such a file. If the file already exists in the other form, that one is
+ * used, so a directory can come from any system or release.
  */
 export function toDiskPath(root: string, path: string): string {
   return path.split('/').reduce((folder, name) => {
@@ -21,7 +25,7 @@ export function toDiskPath(root: string, path: string): string {
   }, root);
 }
 
-/** The name that `toDiskPath` was given for this one. */
+/** Reverses the escaping of `toDiskPath` for one file name. */
 export function fromDiskName(name: string): string {
   const plain = name.replace(/^%(?:6[13ce]|70)/, decodeURIComponent).replace(/(?<=.)%2e$/, '.');
   return escapeName(plain) === name ? plain : name;
@@ -31,11 +35,14 @@ function escapeName(name: string): string {
   return name.replaceAll(reserved, (found) => `%${found.charCodeAt(0).toString(16)}`);
 }
 
-/** The pauses add up to about three seconds. */
+/** Retry policy for blocked files. The delays add up to about three seconds. */
 const retry = { backoffMs: 10, backoffMaxMs: 500, attempts: 12 };
 const blockedCodes: ReadonlySet<unknown> = new Set(['EPERM', 'EACCES', 'EBUSY']);
 
-/** Windows refuses to rename a file while a virus scanner reads it. Elsewhere these errors do not pass. */
+/**
+ * Retries `call` on Windows, which refuses to rename a file while a virus scanner reads it. On other systems these
+ * errors are permanent.
+ */
 export async function repeatWhileBlocked(
   call: () => Promise<void>,
   wait: (ms: number) => Promise<void> = pause,

@@ -1,7 +1,7 @@
-/** The families of databases. `mysql` is also MariaDB. */
+/** The supported database families. `mysql` includes MariaDB. */
 export type DatabaseKind = 'mysql' | 'postgresql';
 
-/** The family that a plain or JDBC address names; `undefined` if the text is no such address. */
+/** Returns the database family of a plain or JDBC URL, or `undefined` if the string is no such URL. */
 export function findDatabaseKind(text: string): DatabaseKind | undefined {
   const plain = withoutJdbc(text);
   if (!URL.canParse(plain)) return undefined;
@@ -9,7 +9,7 @@ export function findDatabaseKind(text: string): DatabaseKind | undefined {
   return /^postgres(?:ql)?:/i.test(plain) ? 'postgresql' : undefined;
 }
 
-/** The address as the drivers of Node.js take it. */
+/** Strips the `jdbc:` prefix, which Node.js drivers do not accept. */
 export function withoutJdbc(text: string): string {
   return text.trim().replace(/^jdbc:/i, '');
 }

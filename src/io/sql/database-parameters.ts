@@ -1,24 +1,32 @@
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { ClientTls } from '../tls/tls-options.js';
 
-/** What the parameters of a database address say, in the spellings of PostgreSQL, MySQL, MariaDB and their Java drivers. */
+/**
+ * The query parameters of a database URL, normalized from the spellings of PostgreSQL, MySQL, MariaDB and their JDBC
+ * drivers.
+ */
 export interface DatabaseParameters {
   readonly user: string | undefined;
   readonly password: string | undefined;
   readonly schema: string | undefined;
-  /** `false`: TLS is turned off. `undefined`: nothing demands it. Certificates are paths. */
+  /**
+   * TLS settings, with certificates as file paths. `false` if TLS is disabled, and `undefined` if it is not required.
+   */
   readonly tls: ClientTls | false | undefined;
-  /** Set if TLS is neither demanded nor turned off. `prefer` tries TLS first, and `allow` tries it last. */
+  /** Set if TLS is neither required nor disabled. `prefer` tries TLS first, and `allow` tries it last. */
   readonly optionalTls: 'prefer' | 'allow' | undefined;
-  /** Without TLS, MySQL may be asked for the key that encrypts the password. */
+  /** Whether the client may request, without TLS, the public key with which MySQL passwords are encrypted. */
   readonly mayAskForKey: boolean;
-  /** `false`: a certificate of `tls.ca` may have any name. */
+  /** Whether the host name is verified. If false, any certificate that `tls.ca` has signed is accepted. */
   readonly checksName: boolean;
-  /** Names of parameters about security that have no effect here. */
+  /** Names of security-related parameters that are ignored. */
   readonly unused: readonly string[];
 }
 
-/** Reads the query of an address. The fields of the option `tls` win over it, and with that option the certificate is checked. */
+/**
+ * Parses the query of a database URL. The fields of the `tls` option override it. If that option is given, the
+ * certificate is verified by default.
+ */
 export function readDatabaseParameters(query: URLSearchParams, option?: ClientTls): DatabaseParameters {
   const values = new Map([...query].map(([name, value]) => [toPlainName(name), value]));
   const find = (names: readonly string[]): string | undefined => names.map((name) => values.get(name)).find(Boolean);
@@ -58,10 +66,12 @@ export function isDatabaseParameter(name: string): boolean {
   return knownNames.has(toPlainName(name));
 }
 
-/** What the users of an address log for `unused`. */
+/** The warning that callers log if `unused` is not empty. */
 export const unusedWarning = 'parameters of a database address have no effect: give the option tls instead';
 
-/** `encrypt` accepts every certificate, `authority` checks who signed it, and `full` also checks its name. */
+/**
+ * TLS mode. `encrypt` accepts any certificate, `authority` verifies its issuer, and `full` also verifies the host name.
+ */
 type Mode = 'off' | 'allow' | 'prefer' | 'encrypt' | 'authority' | 'full';
 
 const tlsNames = {
@@ -104,7 +114,7 @@ function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, h
   return hasFiles || ca !== undefined ? 'full' : 'prefer';
 }
 
-/** An unknown word gets the safe answer. */
+/** Maps a value of `sslmode` or `sslaccept` to a mode. An unknown value gets the safest mode, `full`. */
 function wordToMode(word: string, ca: string | undefined): Mode {
   if (word.startsWith('disable')) return 'off';
   if (word.startsWith('prefer')) return 'prefer';
@@ -112,6 +122,6 @@ function wordToMode(word: string, ca: string | undefined): Mode {
   if (word === 'no-verify' || word === 'accept_invalid_certs') return 'encrypt';
   const isRequired = /^(?:require|trust)/.test(word);
   if (ca === undefined) return isRequired ? 'encrypt' : 'full';
-  // As in the client of PostgreSQL, an authority that the address names is always checked.
+  // As in libpq, a CA that the URL names is always verified.
   return ca !== 'system' && (isRequired || /^verify.ca$/.test(word)) ? 'authority' : 'full';
 }

@@ -11,10 +11,9 @@ export interface PooledConnection {
   end(): Promise<void>;
 }
 
-/** How a pool works. */
 export interface PoolOptions {
   readonly clock: Clock;
-  /** For a whole call: waiting for a connection, the login and the statement. */
+  /** Timeout of a whole call, including the wait for a connection, the login and the statement. */
   readonly timeoutMs: number;
   readonly connectionsMax: number;
   readonly connect: (handle: ConnectionHandle) => Promise<PooledConnection>;
@@ -29,7 +28,10 @@ interface Member {
 const waitingMax = 10_000;
 const idleMs = 10_000;
 
-/** Connections that open when they are needed. The pools of the drivers would still run a statement that its caller has given up. */
+/**
+ * A pool that opens connections on demand. The drivers' own pools are not used, because they would still run a
+ * statement after its caller has timed out.
+ */
 export class DatabasePool {
   readonly #options: PoolOptions;
   readonly #busy = new Set<Member>();
@@ -41,7 +43,10 @@ export class DatabasePool {
     this.#options = options;
   }
 
-  /** Rejects with `deadline-exceeded`, and cancels the statement then. Rejects with `unavailable` if too many calls wait. */
+  /**
+   * Runs a statement. On timeout, cancels it and rejects with `deadline-exceeded`. Rejects with `unavailable` if too
+   * many calls are queued.
+   */
   async run(sql: string, values: readonly string[]): Promise<readonly unknown[]> {
     if (this.#waiting.size >= waitingMax) throw new ClusterError('unavailable', 'too many calls wait for the database');
     let member: Member | undefined;
@@ -66,7 +71,7 @@ export class DatabasePool {
     }
   }
 
-  /** Cancels the statements that run. */
+  /** Closes all connections, cancelling the running statements. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#serve();
@@ -106,7 +111,10 @@ export class DatabasePool {
     this.#serve();
   }
 
-  /** A server logs a client that leaves without a word. If the word fails, closing is all that is left to do. */
+  /**
+   * Closes a connection gracefully, because servers log abrupt disconnects. If that fails, the connection is just
+   * destroyed.
+   */
   async #end({ handle, connection, stopIdling }: Member): Promise<void> {
     stopIdling?.();
     const { clock, timeoutMs } = this.#options;

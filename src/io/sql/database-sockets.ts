@@ -2,37 +2,45 @@ import { Socket } from 'node:net';
 import type { ConnectTls } from '../tls/tls-options.js';
 import type { DatabaseAddress } from './database-url.js';
 
-/** An address whose certificates are read. */
+/** A database address whose certificate files have been loaded. */
 export interface DatabaseLogin extends Omit<DatabaseAddress, 'tls' | 'unused'> {
   readonly tls: ConnectTls | false | undefined;
-  /** Gets the reason if the server could not be asked to cancel a statement. */
+  /** Called if the request to cancel a statement fails. */
   readonly onCancelError?: (error: unknown) => void;
 }
 
-/** What the owner of a connection holds, such as a `Socket` that it never connects. It is also destroyed when the connection is lost. */
+/**
+ * The handle through which an owner aborts a connection. An unconnected `Socket` can serve as one. It is also destroyed
+ * when the connection is lost.
+ */
 export interface ConnectionHandle {
   readonly destroyed: boolean;
   destroy(): unknown;
   once(event: 'close', listener: () => void): unknown;
 }
 
-/** The ports of addresses that name none. */
+/** Default ports, for URLs without a port. */
 export const databasePorts = { mysql: 3306, postgresql: 5432 } as const;
 
-/** TLS for `prefer` and `allow`. A server may also go without, so a check would prove nothing. */
+/**
+ * TLS options for `prefer` and `allow`. These modes also accept plaintext, so verifying the certificate would prove
+ * nothing.
+ */
 export const uncheckedTls: ConnectTls = { rejectUnauthorized: false };
 
-/** A request to cancel ends when the server is silent for this time. */
+/** Idle timeout of the socket that sends a cancel request. */
 const cancelSilenceMs = 2000;
 
 /**
- * The sockets behind one handle: one for each attempt to log in, and one to cancel. A server does not notice a closed socket while a
- * statement waits for a lock. So without a request to cancel, each attempt of a client would leave one more session behind.
+ * Manages the sockets behind one `ConnectionHandle`: one per login attempt, and one for a cancel request.
+ *
+ * Destroying the handle cancels the running statement. A server does not notice a closed socket while a statement waits
+ * for a lock, so without the cancel request each retry would leak a session.
  */
 export class DatabaseSockets {
   readonly #handle: ConnectionHandle;
   readonly #login: DatabaseLogin;
-  /** Rejects each statement that runs. */
+  /** The `reject` function of each running statement. */
   readonly #running = new Set<(error: Error) => void>();
   #socket: Socket | undefined;
   #cancel: ((socket: Socket) => Promise<void>) | undefined;
@@ -43,7 +51,9 @@ export class DatabaseSockets {
     handle.once('close', () => void this.#close());
   }
 
-  /** Gives a socket that is not connected yet, and ends that of the attempt before. Throws if the handle is destroyed. */
+  /**
+   * Returns a new, unconnected socket, and destroys that of the previous attempt. Throws if the handle is destroyed.
+   */
   nextSocket(): Socket {
     if (this.#handle.destroyed) throw closedError();
     this.#socket?.destroy();
@@ -51,7 +61,10 @@ export class DatabaseSockets {
     return this.#socket;
   }
 
-  /** The last socket has logged in. `cancel` gets a new socket, and asks the server to end the statement that runs. */
+  /**
+   * Records that the latest socket has logged in. `cancel` must use the new socket that it is given to cancel the
+   * running statement.
+   */
   opened(cancel: (socket: Socket) => Promise<void>): void {
     this.#cancel = cancel;
     this.#socket?.once('close', () => this.#handle.destroy());
@@ -69,14 +82,14 @@ export class DatabaseSockets {
 
   async #close(): Promise<void> {
     const socket = this.#socket;
-    // The driver reports a lost connection, with the words of the server.
+    // If the connection was lost, let the driver report it, because it has the server's error message.
     if (socket === undefined || socket.destroyed) return;
     const cancel = this.#running.size > 0 ? this.#cancel : undefined;
     for (const reject of this.#running) reject(closedError());
     if (cancel !== undefined) {
       const other = new Socket().setNoDelay().setTimeout(cancelSilenceMs);
       other.on('timeout', () => other.destroy(new Error(`no answer within ${cancelSilenceMs} ms`)));
-      // PgBouncer passes the request on only while the client is still connected.
+      // Cancel before closing: PgBouncer forwards the request only while the client is still connected.
       await cancel(other).catch((error: unknown) => this.#login.onCancelError?.(error));
       other.destroy();
     }
@@ -84,7 +97,6 @@ export class DatabaseSockets {
   }
 }
 
-/** The error of a call on a connection that has ended. */
 export function closedError(): Error {
   return new Error('the connection was closed');
 }

@@ -1,11 +1,11 @@
-/** Reads addresses of databases. Errors never show an address, which may have a password. */
+/** Parses database URLs. Errors never include the URL, because it may contain a password. */
 import { parseIntoClientConfig } from 'pg-connection-string';
 import { ClusterError } from '../../base/errors.js';
 import type { ClientTls } from '../tls/tls-options.js';
 import { findDatabaseKind, withoutJdbc } from './database-kind.js';
 import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';
 
-/** An address, and the options that win over it. */
+/** A database URL, and the options that override its parts. */
 export interface GivenDatabase {
   readonly url: string;
   readonly username?: string;
@@ -13,18 +13,21 @@ export interface GivenDatabase {
   readonly tls?: ClientTls;
 }
 
-/** What an address says. An empty text leaves the value to the driver. */
+/** A parsed database URL. An empty string selects the driver's default. */
 export interface DatabaseAddress extends DatabaseParameters {
   readonly host: string;
   readonly port: number | undefined;
   readonly database: string;
   readonly user: string;
   readonly password: string;
-  /** The address with the parameters that are left for the driver. */
+  /** The URL with only those parameters that the driver must interpret. */
   readonly driverUrl?: string;
 }
 
-/** Reads an address with one host and a database. Parameters that tune a driver are ignored, because we tune these connections. */
+/**
+ * Parses a URL, which must have one host and a database. Driver tuning parameters are ignored, because scalebus tunes
+ * these connections itself.
+ */
 export function readDatabaseUrl(options: GivenDatabase): DatabaseAddress {
   const url = findDatabaseKind(options.url) === undefined ? undefined : new URL(withoutJdbc(options.url));
   if (url === undefined || !/^[^,]+$/.test(url.hostname) || url.pathname.length < 2) {
@@ -42,7 +45,10 @@ export function readDatabaseUrl(options: GivenDatabase): DatabaseAddress {
   };
 }
 
-/** Reads the address of a pool. Unless it is a JDBC address, it may have all that the driver reads, such as a Unix socket. */
+/**
+ * Parses the URL of a pool. Unless it is a JDBC URL, it may use anything that the driver supports, such as a Unix
+ * socket.
+ */
 export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseAddress {
   if (/^\s*jdbc:/i.test(text)) return readDatabaseUrl({ url: text, ...(tls && { tls }) });
   const url = new URL(text);
@@ -52,15 +58,19 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
     const strict = (tls === undefined ? findModeOfPg(query) : undefined) ?? read;
     return { ...readForDriver(url, strict), unused: strict.unused.filter((name) => name !== 'sslnegotiation') };
   }
-  // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
+  // mysql2 interprets `ssl` as JSON options, or as the name of a CA bundle.
   const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
   const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
-  // With TLS, mysql2 would not use the given key, and would send the password to a server that nobody has checked.
+  // No optional TLS if `serverPublicKey` is given: over TLS, mysql2 would ignore that key and send the password to an
+  // unverified server.
   const optionalTls = hasOwnTls || query.has('serverPublicKey') ? undefined : read.optionalTls;
   return { ...address, optionalTls, database: decode(url.pathname.slice(1)) };
 }
 
-/** Leaves to the driver the parameter `kept`, and all that are not read here. */
+/**
+ * Builds an address whose `driverUrl` has only the parameters that `readDatabaseParameters` does not handle, plus
+ * `kept`.
+ */
 function readForDriver(url: URL, read: DatabaseParameters, kept?: string): DatabaseAddress {
   const rest = new URL(url);
   for (const name of url.searchParams.keys()) {
@@ -71,7 +81,10 @@ function readForDriver(url: URL, read: DatabaseParameters, kept?: string): Datab
   return { ...read, ...login, host, port, database, driverUrl: rest.href };
 }
 
-/** `pg` is stricter than the client of PostgreSQL: unless `uselibpqcompat` is true, even `prefer` demands TLS and checks the certificate. */
+/**
+ * Returns the parameters as `pg` interprets them, where it is stricter than libpq: unless `uselibpqcompat` is true,
+ * even `prefer` requires TLS and verifies the certificate.
+ */
 function findModeOfPg(query: URLSearchParams): DatabaseParameters | undefined {
   const mode = query.get('sslmode');
   const isLibpq = query.get('uselibpqcompat') === 'true';

@@ -14,16 +14,16 @@ import {
 
 /** One connection to MySQL or MariaDB. */
 export interface MysqlClient {
-  /** The driver writes the values into the text. */
+  /** Runs a statement whose values the driver escapes and interpolates on the client. */
   query(sql: string, values?: unknown[]): Promise<[unknown, FieldPacket[]]>;
-  /** The server gets the values apart from the text. */
+  /** Runs a prepared statement, whose values are sent separately from the SQL. */
   execute(sql: string, values: string[]): Promise<[unknown, FieldPacket[]]>;
-  /** A value as `query` writes it. */
+  /** Escapes a value as `query` does. */
   escape(value: unknown): string;
   end(): Promise<void>;
 }
 
-/** Logs in with the function of the driver. */
+/** Connects and logs in. `create` is the driver's function that creates a connection. */
 export async function connectMysql(
   create: (options: ConnectionOptions) => Promise<Connection>,
   sockets: DatabaseSockets,
@@ -37,20 +37,22 @@ export async function connectMysql(
     const greeting = await peek(socket.connect(path ? { path } : toPlace(login)));
     if (triesTls) tls = !path && offersTls(greeting) && uncheckedTls;
     const options = toOptions({ ...login, tls });
-    // mysql2 gives Node.js no name for an IP address. Node.js then compares the certificate with this field, or else with `localhost`.
+    // mysql2 passes no server name for an IP address. Node.js then verifies the certificate against `_host`, or else
+    // against `localhost`.
     if (isIP(options.host ?? '') !== 0) Reflect.set(socket, '_host', options.host);
     const connecting = create({ ...options, stream: socket });
     socket.resume();
     return connecting;
   };
   const client = await open(sockets.nextSocket()).catch((error: unknown) => {
-    // An old server may offer only versions of TLS that Node.js refuses.
+    // Fall back to plaintext: an old server may offer only TLS versions that Node.js refuses.
     if (!triesTls || readField(error, 'code') !== 'HANDSHAKE_SSL_ERROR') throw error;
     [triesTls, tls] = [false, false];
     return open(sockets.nextSocket());
   });
   client.on('error', onError);
-  // The number of a connection is not enough: behind a proxy or after a failover, it can belong to another program.
+  // Tag each statement for `killTagged`. The connection id is not enough: behind a proxy or after a failover, it can
+  // belong to another program.
   const tag = `/* scalebus ${randomUUID()} */ `;
   sockets.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
   return {
@@ -62,8 +64,9 @@ export async function connectMysql(
 }
 
 /**
- * Its listener for errors stays, because a login that ends during the TLS handshake gives several. `mysql2/promise` listens only for the
- * first one, so the second would end the process.
+ * Resolves once the connection has logged in. The error listener stays attached, because a login that fails during the
+ * TLS handshake emits several errors. `mysql2/promise` listens only for the first, so the second would crash the
+ * process.
  */
 export function waitForLogin(connection: CallbackConnection): Promise<Connection> {
   return new Promise((resolve, reject) => {
@@ -71,11 +74,15 @@ export function waitForLogin(connection: CallbackConnection): Promise<Connection
   });
 }
 
-/** A user needs no right to see and end its own connections. */
+/**
+ * Kills connection `id` if it is running a statement with `tag`. A user needs no privilege to list and kill its own
+ * connections.
+ */
 async function killTagged(client: Connection, id: number, tag: string): Promise<void> {
   const sql = 'SELECT id AS id FROM information_schema.processlist WHERE info LIKE ?';
   const [rows] = await client.query<RowDataPacket[]>({ sql, rowsAsArray: false }, [`${tag}%`]);
-  // If the numbers differ, a proxy is in between. ProxySQL would read the number of the server as that of another of its clients.
+  // If the ids differ, a proxy is in between. Kill nothing then: ProxySQL would take the server's id for that of
+  // another of its clients.
   if (rows.some((row) => Number(row['id']) === id)) await client.query(`KILL ${id}`);
   await client.end();
 }
@@ -84,7 +91,7 @@ function toPlace({ host, port }: DatabaseLogin): { host: string; port: number } 
   return { host: host || 'localhost', port: port ?? databasePorts.mysql };
 }
 
-/** Reads the first bytes, and leaves them in the paused socket. */
+/** Reads the first bytes without consuming them, and leaves the socket paused. */
 function peek(socket: Socket): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     socket.on('error', reject).once('close', () => reject(closedError()));
@@ -95,9 +102,12 @@ function peek(socket: Socket): Promise<Buffer> {
   });
 }
 
-/** Asking a server without TLS would end the login, and servers log and count such ends. If the greeting is cut, the driver decides. */
+/**
+ * Whether the server's greeting advertises TLS. Requesting TLS from a server without it would abort the login, and
+ * servers log and count such aborts. Returns true for a truncated greeting, so that the driver decides.
+ */
 function offersTls(greeting: Buffer): boolean {
-  // After the version come its zero, the id of the connection (4 bytes), salt (8), a filler (1) and the capabilities.
+  // The version is followed by a NUL, the connection id (4 bytes), salt (8), a filler (1) and the capability flags.
   const versionEnd = greeting.indexOf(0, 5);
   if (versionEnd < 0 || greeting.length < versionEnd + 16) return true;
   return (greeting.readUInt16LE(versionEnd + 14) & 0x800) !== 0;
