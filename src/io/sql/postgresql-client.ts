@@ -13,11 +13,15 @@ import { type DatabaseSockets, type DatabaseLogin, uncheckedTls } from './databa
 export type PostgresqlStatement = QueryConfig<unknown[]> & { readonly rowMode?: 'array' };
 
 /**
- * One connection to PostgreSQL. Behind a pooler, each transaction can get another session, which other programs use too. So the schema is
- * set for each transaction, and callers MUST set nothing for the session, except what poolers follow, such as `TimeZone`.
+ * One connection to PostgreSQL. Behind a connection pooler, each transaction can run in a different session, which
+ * other programs use too. The schema is therefore set per transaction, and callers MUST NOT change session settings,
+ * except those that poolers track, such as `TimeZone`.
  */
 export interface PostgresqlClient {
-  /** A statement with values is a transaction of its own. `settings`, such as `SET LOCAL …;`, run first in the same transaction. */
+  /**
+   * Runs a statement. One with values runs in its own transaction. `settings`, such as `SET LOCAL …;`, run first in the
+   * same transaction.
+   */
   query<Row extends QueryResultRow = QueryResultRow>(
     statement: string | PostgresqlStatement,
     settings?: string,
@@ -26,7 +30,7 @@ export interface PostgresqlClient {
   end(): Promise<void>;
 }
 
-/** Logs in with a client of the driver, which is not connected yet. */
+/** Connects and logs in. `create` returns a `pg` client that is not connected yet. */
 export async function connectPostgresql(
   create: (options: ClientConfig) => Client,
   sockets: DatabaseSockets,
@@ -41,11 +45,12 @@ export async function connectPostgresql(
     must([await sockets.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
   const inOrder = createSerializer();
   const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, first: string) => {
-    // The statements of one text are one transaction. With values, a text can have only one.
+    // A multi-statement query runs as one transaction. A parameterized query can hold only one statement, so it needs
+    // an explicit BEGIN.
     if (first === '' || !statement.values?.length) return send<Row>({ ...statement, text: first + statement.text });
     await send({ text: `BEGIN;${first}` });
     const result = await send<Row>(statement).catch(async (error: unknown) => {
-      // If this fails too, the connection has ended, and the first error says why.
+      // If the rollback fails too, the connection is lost, and the first error has the reason.
       await Promise.allSettled([send({ text: 'ROLLBACK' })]);
       throw error;
     });
@@ -60,10 +65,16 @@ export async function connectPostgresql(
   };
 }
 
-/** A wrong password, a missing database, too many clients, a server that starts or stops. None of them depends on TLS. */
+/**
+ * SQLSTATE codes that do not depend on TLS, so that a fallback is pointless: wrong password, missing database, too many
+ * clients, and a server that is starting or stopping.
+ */
 const finalStates = /^(?:28P01|3D000|5[37]...)$/;
 
-/** As libpq does, `prefer` and `allow` try the other way if the server answers and refuses the first. */
+/**
+ * Logs in. As in libpq, `prefer` and `allow` fall back to the other TLS setting if the server is reachable but refuses
+ * the first attempt.
+ */
 async function logIn(
   create: (options: ClientConfig) => Client,
   sockets: DatabaseSockets,
@@ -73,12 +84,12 @@ async function logIn(
   const attempt = async (tls: DatabaseLogin['tls']): Promise<Client> => {
     const socket = sockets.nextSocket().once('connect', () => (hasAnswered = true));
     const client = create({ ...toOptions({ ...login, tls }), stream: () => socket });
-    // `connect` rejects with the same error.
+    // The `error` event can be ignored, because `connect` rejects with the same error.
     await client.on('error', () => undefined).connect();
     return client;
   };
   const { optionalTls, tls, host } = login;
-  // `pg` also demands TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
+  // `pg` also requires TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
   const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
   if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
@@ -92,7 +103,10 @@ async function logIn(
   });
 }
 
-/** The message CancelRequest. Servers and poolers take it without TLS and without a login, and answer by closing. */
+/**
+ * Sends a CancelRequest message. Servers and poolers accept it without TLS or login, and respond by closing the
+ * connection.
+ */
 async function requestCancel(client: Client, socket: Socket): Promise<void> {
   const request = Buffer.alloc(16);
   const numbers = [request.length, 80_877_102, readField(client, 'processID'), readField(client, 'secretKey')];

@@ -1,4 +1,7 @@
-/** Gives an address to `mysql2` or `pg`. The registry, the bridges and the login of the broker all connect through this file. */
+/**
+ * Adapts a database address to `mysql2` or `pg`. The registry, the bridges and the broker's login all connect through
+ * this file.
+ */
 import type { ConnectionOptions } from 'mysql2/promise';
 import type { ClientConfig } from 'pg';
 import { loadPeer } from '../nodejs/optional-peers.js';
@@ -10,7 +13,10 @@ import { connectPostgresql, type PostgresqlClient } from './postgresql-client.js
 
 export { type DatabaseLogin, databasePorts };
 
-/** Opens one connection. The caller ends it by destroying the handle, which also cancels a running statement at the server. */
+/**
+ * Opens one connection. The caller closes it by destroying the handle, which also cancels a running statement on the
+ * server.
+ */
 export type Connect<Options, Result> = (
   login: DatabaseLogin,
   handle: ConnectionHandle,
@@ -18,7 +24,7 @@ export type Connect<Options, Result> = (
   options: Options,
 ) => Promise<Result>;
 
-/** Loads `mysql2`. Rejects with `invalid-options`, which names `user`, if it is not installed. */
+/** Loads `mysql2`. If it is not installed, rejects with `invalid-options`; `user` is the subject of that message. */
 export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionOptions, MysqlClient>> {
   const { createConnection } = await loadPeer('mysql', user);
   return (login, handle, onError, options) => {
@@ -27,11 +33,11 @@ export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionO
   };
 }
 
-/** Loads `pg`. Rejects with `invalid-options`, which names `user`, if it is not installed. */
+/** Loads `pg`. If it is not installed, rejects with `invalid-options`; `user` is the subject of that message. */
 export async function loadPostgresqlDriver(user: string): Promise<Connect<ClientConfig, PostgresqlClient>> {
   const { Client } = await loadPeer('pg', user);
   return (login, handle, onError, options) => {
-    // Only an address that is left to the driver may take its port from the environment.
+    // Only an address that the driver interprets (`driverUrl`) may take its port from the environment.
     const port = login.driverUrl === undefined ? { port: databasePorts.postgresql } : {};
     const sockets = new DatabaseSockets(handle, login);
     return connectPostgresql((own) => new Client({ ...port, ...own, ...options }), sockets, login, onError);

@@ -1,9 +1,9 @@
 import type { Logs } from './log.js';
 import type { StateStore } from './state-store.js';
 
-/** What a node keeps over restarts. */
+/** The storage of a node that survives restarts. */
 export interface NodeStorage {
-  /** Logs of records, which are only appended to. */
+  /** Append-only logs of records. */
   readonly logs: Logs;
   /** Values by key. */
   readonly state: StateStore;

@@ -6,23 +6,26 @@ import type { Files } from './files.js';
 import { type FolderSign, signFiles, signToText, textToSign } from './machine/folder-sign.js';
 import { readWindow } from './read-window.js';
 
-/** The format of the folder as a whole: which files are where. The logs in it have versions of their own. */
+/** Version of the data directory's layout. The logs in it have their own format versions. */
 export const folderFormat = 1;
 
-/** Who opens the folder. */
+/** The node that opens the directory. */
 interface Opener {
   readonly logger: Logger;
   readonly nodeName?: string;
 }
 
-/** One of the `signFiles` that exists. */
+/** The result of reading one of the `signFiles`: its manifest, or the error. */
 type Reading =
   | { readonly sign: FolderSign; readonly text: string }
   | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
 
 const [mainFile] = signFiles;
 
-/** Refuses a folder of a newer release, signs a new one, and repairs a damaged sign. Resolves with true for a new one. */
+/**
+ * Checks the manifest of a data directory. Rejects a directory in a newer format, writes the manifest of a new
+ * directory, and repairs a corrupt one. Resolves with true if the directory is new.
+ */
 export async function checkFolderSign(files: Files, opener: Opener): Promise<boolean> {
   const readings = await readAll(files);
   const own = { format: folderFormat, writtenBy: packageVersion, node: opener.nodeName };
@@ -32,9 +35,11 @@ export async function checkFolderSign(files: Files, opener: Opener): Promise<boo
     await write(files, mainFile, signToText(own));
     readings.set(mainFile, { sign: own, text: signToText(own) });
   }
-  // Each time: a power failure during the first start can keep the sign and lose this folder.
+  // Create `logs` on every start: a power failure during the first start can preserve the manifest but lose this
+  // directory.
   await files.makeFolder('logs');
-  // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
+  // Sync the root, because logs sync only their own directories, and the process that created `logs` may have died
+  // before syncing it.
   await files.syncFolder('');
   if (found !== undefined) checkFormat(found);
   const main = readings.get(mainFile);
@@ -43,7 +48,7 @@ export async function checkFolderSign(files: Files, opener: Opener): Promise<boo
   return isNew;
 }
 
-/** Gives both files the sign, with the name of this node. */
+/** Updates both manifest files with the name of this node. */
 async function renew(
   files: Files,
   readings: ReadonlyMap<string, Reading>,
@@ -62,7 +67,7 @@ async function renew(
     for (const name of due) await write(files, name, text);
     if (due.length > 0) await files.syncFolder('');
   } catch (cause) {
-    // A node must start on a full disk, so that it can delete.
+    // Only warn: a node must be able to start on a full disk, so that it can delete data.
     logger.warn('the data directory could not note the name of this node: give the name at the next start', { cause });
   }
 }
@@ -73,7 +78,10 @@ function checkFormat({ format, writtenBy }: FolderSign): void {
   throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
 }
 
-/** Without a copy, the log of the state shows that the folder is ours. Otherwise the file may be one of the user. */
+/**
+ * Logs that the main manifest is corrupt. Throws unless the backup manifest or the state log proves that the directory
+ * is ours, because the file might belong to the user.
+ */
 async function reportDamage(files: Files, cause: unknown, copy: FolderSign | undefined, logger: Logger): Promise<void> {
   if (copy !== undefined) {
     logger.error(`${mainFile} in the data directory was damaged, and is repaired from its copy: check the disk`, {
@@ -108,7 +116,10 @@ async function read(files: Files, name: string): Promise<Reading> {
   }
 }
 
-/** Written beside and renamed: a power failure leaves either the old sign or the whole new one. */
+/**
+ * Writes a file atomically, through a temporary file. A power failure leaves either the old manifest or the complete
+ * new one.
+ */
 async function write(files: Files, name: string, text: string): Promise<void> {
   const draft = `${name}.new`;
   await files.remove(draft);

@@ -18,7 +18,6 @@ import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
 import { SyncGate } from './sync-gate.js';
 
-/** What a data folder is opened with. */
 export interface DataFolderParts {
   readonly files: Files;
   readonly clock: Clock;
@@ -26,30 +25,33 @@ export interface DataFolderParts {
   readonly metrics: Metrics;
   readonly secrets: Pick<Secrets, 'randomBytes'>;
   readonly checksum: Checksum;
-  /** The node that opens the folder. The folder remembers it. */
+  /** Name of the node that opens the directory. It is stored in the manifest. */
   readonly nodeName?: string;
 }
 
-/** An open data folder. */
+/** An open data directory. */
 export interface DataFolder {
   readonly logs: LogStore;
   readonly state: LogStateStore;
-  /** What the opening has found to be missing in the state. */
+  /** Describes what was found missing from the state store when it was opened, if anything. */
   readonly loss: string | undefined;
-  /** What the last look at the disk has found, a few seconds ago. */
+  /** Disk space as of the last poll, a few seconds ago. */
   readonly lastSpace: () => DiskSpace;
-  /** No node has opened it before. */
+  /** True if no node has opened the directory before. */
   readonly isNew: boolean;
-  /** Holds all writes back, for a backup. */
+  /** Pauses all writes, for a backup. */
   readonly pause: () => FolderPause;
   readonly isLow: () => boolean;
   readonly readHeadroom: () => Promise<DiskHeadroom>;
   readonly readSpeed: () => DiskSpeed;
-  /** Stores everything and lets another process have the folder. */
+  /** Flushes everything and releases the directory's lock. */
   close(): Promise<void>;
 }
 
-/** Locks and opens a data folder, and makes it if it is new. Rejects with `in-use`, `incompatible`, `disk-full` or `disk-failed`. */
+/**
+ * Locks and opens a data directory, creating it if needed. Rejects with `in-use`, `incompatible`, `disk-full` or
+ * `disk-failed`.
+ */
 export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder> {
   const files = new SnapshotFiles(parts.files);
   const { unlock, renewFolder } = await lockFolder(files, parts);
@@ -90,7 +92,9 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
   }
 }
 
-/** `renewFolder` locks and signs the folder again if somebody has emptied it. */
+/**
+ * Locks the directory. The returned `renewFolder` locks it again and rewrites its manifest if someone has emptied it.
+ */
 async function lockFolder(
   files: Files,
   parts: DataFolderParts,
@@ -143,7 +147,7 @@ async function openState(
 }
 
 async function closeFolder(logs: LogStore, state: LogStateStore, unlock: () => Promise<void>): Promise<void> {
-  // Each step runs, whatever becomes of the one before.
+  // Run every step, even if an earlier one fails.
   const results = [await settled(state.close()), await settled(logs.close()), await settled(unlock())];
   const failed = results.find(({ status }) => status === 'rejected');
   if (failed?.status === 'rejected') throw failed.reason;

@@ -4,15 +4,18 @@ import type { DiskSpace, Files } from './files.js';
 import type { StorageMetrics } from './storage-metrics.js';
 
 /**
- * How full the disk is, and what follows.
+ * How full the disk is, and the consequences.
  *
- * - `low`: a log line.
- * - `short`: logs that may drop their oldest records do, one file at each look.
- * - `full`: logs take no records, except those of high priority and deletions of state; reading and deleting go on.
+ * - `low`: a line is logged.
+ * - `short`: logs that may drop their oldest records delete one file per poll.
+ * - `full`: logs reject records, except high-priority ones and deletions of state. Reads and deletes still work.
  */
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
 
-/** The bytes that can still be written until the disk is `short`, and until it is `full`. Beyond a level its number is negative. */
+/**
+ * Bytes that can still be written before the disk reaches the levels `short` and `full`. A value is negative once its
+ * level is passed.
+ */
 export interface DiskHeadroom {
   readonly untilShortBytes: number;
   readonly untilFullBytes: number;
@@ -20,16 +23,19 @@ export interface DiskHeadroom {
 
 /** How fast the disk syncs. */
 export interface DiskSpeed {
-  /** Grows with each slow sync while most of the last syncs were slow. So one hiccup does not count. */
+  /** Counts slow syncs, but only while most recent syncs were slow, so that a single outlier does not count. */
   readonly slowSyncs: number;
-  /** The mean time of the last syncs. */
+  /** Mean duration of the recent syncs. */
   readonly syncMs: number;
 }
 
-/** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write, and its speed. */
+/**
+ * Tracks the free space and the sync latency of the disk, so that logs react to a full disk in a defined way before a
+ * write fails.
+ */
 export class DiskWatch {
   #slowSyncs = 0;
-  /** What logs have written since `noteWrite` last looked at the disk. */
+  /** Bytes that logs have written since `noteWrite` last triggered a poll. */
   #unseenBytes = 0;
   readonly #lastSyncsMs: number[] = [];
   readonly #files: Files;
@@ -39,7 +45,7 @@ export class DiskWatch {
   #level: DiskLevel = 'free';
   #space: DiskSpace = { freeBytes: 0, totalBytes: 0 };
 
-  /** The error of a full disk names its node, because it often reaches a caller through another one. */
+  /** `nodeName` goes into the disk-full error, which often reaches its caller through another node. */
   constructor(files: Files, logger: Logger, metrics: StorageMetrics, nodeName?: string) {
     this.#disk = nodeName === undefined ? 'the disk' : `the disk of node ${nodeName}`;
     this.#files = files;
@@ -68,7 +74,10 @@ export class DiskWatch {
     return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of ${this.#disk} are free`);
   }
 
-  /** Fast writers would use up the reserve between two periodic looks. Then not even a change that frees space could be stored. */
+  /**
+   * Counts written bytes, and polls early once half of the headroom is used. Otherwise fast writers could use up the
+   * reserve between two periodic polls, and not even a change that frees space could be stored.
+   */
   noteWrite(bytes: number): void {
     this.#unseenBytes += bytes;
     if (this.#unseenBytes < mebibyte / 4 || this.#unseenBytes < spaceOf(this.#space).untilFullBytes / 2) return;
@@ -82,7 +91,7 @@ export class DiskWatch {
     if (isSlow(durationMs) && 2 * last.filter(isSlow).length > syncsJudged) this.#slowSyncs += 1;
   }
 
-  /** Looks at the disk. Without an answer the level stays as it is. */
+  /** Polls the free space and updates the level. If that fails, the level is unchanged. */
   async look(): Promise<void> {
     this.#space = await this.#files.space();
     this.#metrics.freeBytes.set(this.#space.freeBytes);
@@ -93,19 +102,25 @@ export class DiskWatch {
     this.#level = level;
   }
 
-  /** Looks at the disk now. */
+  /** Polls the free space, and returns the current headroom. */
   async readHeadroom(): Promise<DiskHeadroom> {
     await this.look();
     return spaceOf(this.#space);
   }
 }
 
-/** Other streams drop records on a `short` disk. Files end as far before that level as `full` is behind it: at 8 %, or 1.75 GiB. */
+/**
+ * Returns the space left for stored files. They must stop before the disk is `short`, at which other streams drop
+ * records. The margin equals the distance from `short` to `full`, so files stop at 8 % or 1.75 GiB of free space.
+ */
 export function spaceForFiles({ untilShortBytes, untilFullBytes }: DiskHeadroom): number {
   return untilShortBytes - (untilFullBytes - untilShortBytes);
 }
 
-/** Shares suit small disks, and fixed amounts large ones: 2 % of 4 TB are no shortage. */
+/**
+ * Computes the headroom. Each threshold is a percentage capped at a fixed size, because 2 % of a 4 TB disk is no
+ * shortage.
+ */
 export function spaceOf({ freeBytes, totalBytes }: DiskSpace): DiskHeadroom {
   return {
     untilShortBytes: freeBytes - Math.min(totalBytes * 0.05, 1024 * mebibyte),
@@ -124,7 +139,7 @@ function levelOf(space: DiskSpace): DiskLevel {
   return space.freeBytes < Math.min(space.totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
 }
 
-/** Several times what a sound rotating disk takes. */
+/** Duration from which a sync is slow: several times that of a healthy spinning disk. */
 const slowSyncMs = 100;
 const syncsJudged = 16;
 const mebibyte = 0x10_0000;

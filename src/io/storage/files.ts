@@ -7,33 +7,37 @@
  */
 export interface Files {
   /**
-   * Makes the folder this process's own until the returned function was called or the process ended, however it ended. Rejects with
-   * `in-use`, and names the owner, while another process has it. What a dead process left MUST NOT count.
+   * Locks the directory for this process, until the returned function is called or the process ends in any way. While
+   * another process holds the lock, rejects with `in-use` and names the owner. A lock left by a dead process MUST be
+   * ignored.
    */
   lock(): Promise<() => Promise<void>>;
-  /** What is in a folder, in any order; nothing when the folder does not exist. */
+  /** Lists the entries of a directory, in any order. The list is empty if the directory does not exist. */
   list(folder: string): Promise<readonly FileEntry[]>;
-  /** Opens a file. `create` makes a new one that can be written; it rejects when the file exists. */
+  /** Opens a file. `create` creates a new, writable file, and rejects if the file exists. */
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile>;
-  /** Makes a folder and those around it; an existing one is not an error. */
+  /** Creates a directory and its parents. An existing directory is not an error. */
   makeFolder(path: string): Promise<void>;
-  /** Replaces `to`, if it exists, in one step. */
+  /** Renames a file, atomically replacing `to` if it exists. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or an empty folder. What does not exist is not an error. */
+  /** Removes a file or an empty directory. A missing path is not an error. */
   remove(path: string): Promise<void>;
-  /** After it, names that were created, renamed or removed in this folder survive a power failure. Syncing a file does not do that. */
+  /**
+   * Makes the creations, renames and removals in this directory survive a power failure. Syncing a file does not do
+   * that.
+   */
   syncFolder(path: string): Promise<void>;
   space(): Promise<DiskSpace>;
 }
 
-/** A file or folder in a folder. */
+/** An entry of a directory: a file or a subdirectory. */
 export interface FileEntry {
   readonly name: string;
-  /** 0 for a folder. */
+  /** Size of the file, or 0 for a directory. */
   readonly bytes: number;
 }
 
-/** Space of the disk that holds the folder, as a program without special rights may use it. */
+/** Space on the disk that holds the directory, as available to an unprivileged program. */
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
@@ -41,20 +45,26 @@ export interface DiskSpace {
 
 /** One open file. Calls MAY overlap; the caller orders them where the order matters. */
 export interface OpenFile {
-  /** Fills `into` from the place `at`. Returns the number of bytes read; it is smaller only where the file ends. */
+  /**
+   * Fills `into` from the offset `at`. Returns the number of bytes read, which is smaller only at the end of the file.
+   */
   read(into: Uint8Array, at: number): Promise<number>;
   /**
-   * Writes the parts one after the other from the place `at`. The bytes MUST NOT change until the promise settles. After a rejection any
-   * part of them may be in the file.
+   * Writes the parts consecutively from the offset `at`. The bytes MUST NOT change until the promise settles. After a
+   * rejection, any part of them may be in the file.
    */
   write(parts: readonly Uint8Array[], at: number): Promise<void>;
   /**
-   * After it, the content and length of the file survive a power failure. After a rejection they may not, and **another `sync` proves
-   * nothing**: the system may have marked the lost pages as written. Write the data to another file instead.
+   * Makes the content and length of the file survive a power failure. After a rejection they may not, and **a second
+   * `sync` proves nothing**: the system may have marked the lost pages as clean. Write the data to another file
+   * instead.
    */
   sync(): Promise<void>;
   size(): Promise<number>;
-  /** True if the file seems to have no name any more. It is cheap, and only a hint: some file systems do not know. */
+  /**
+   * Whether the file appears to have been unlinked. This is cheap but only a hint, because some file systems do not
+   * report it correctly.
+   */
   isRemoved(): Promise<boolean>;
   close(): Promise<void>;
 }

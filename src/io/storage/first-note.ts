@@ -1,25 +1,29 @@
 import type { Logger } from '../../base/logger.js';
 import type { FileEntry, Files } from './files.js';
 
-/** The folder of the log. */
+/** The directory of the log, and the means to access it. */
 export interface NotePlace {
   readonly folder: string;
   readonly files: Files;
   readonly logger: Logger;
 }
 
-/** It ends like a draft, so a release that would not move it deletes it. Otherwise the retention of that release would later look like a loss. */
+/**
+ * Whether a file name is that of a start marker. The name ends in `.new` like a temporary file, so a release that does
+ * not maintain the marker deletes it. Otherwise that release's retention would later be mistaken for data loss.
+ */
 export function isFirstNote(name: string): boolean {
   return /^\d{16}\.first\.new$/.test(name);
 }
 
 /**
- * An empty file whose name says where the oldest file of a log begins. It moves before the log deletes a file. So an opening can tell retention from
- * a file that somebody else has deleted.
+ * The start marker of a log: an empty file whose name holds the first sequence of the oldest segment. The marker is
+ * advanced before the log deletes a segment, so that opening the log can distinguish retention from an external
+ * deletion.
  */
 export class FirstNote {
   readonly #place: NotePlace;
-  /** The highest is the last. A power failure can leave more than one. */
+  /** Sequences of the marker files on disk, in ascending order. A power failure can leave more than one. */
   #noted: readonly number[];
 
   constructor(place: NotePlace, entries: readonly FileEntry[]) {
@@ -30,12 +34,12 @@ export class FirstNote {
       .toSorted((one, other) => one - other);
   }
 
-  /** `undefined` for a log that has never had two files, and for one of an earlier release. */
+  /** The marked sequence. `undefined` for a log that has never had two segments, or that an earlier release wrote. */
   get first(): number | undefined {
     return this.#noted.at(-1);
   }
 
-  /** With `undefined`, it deletes the note. One call at a time. Never rejects. */
+  /** Moves the marker, or deletes it if `first` is `undefined`. Calls must not overlap. Never rejects. */
   async move(first: number | undefined): Promise<void> {
     if (first === this.first && this.#noted.length <= 1) return;
     const { folder, logger } = this.#place;
@@ -43,7 +47,7 @@ export class FirstNote {
       await this.#move(first);
     } catch (cause) {
       logger.info('a log could not note where it begins, and retries with its next file', { folder, cause });
-      // An old note would call the files missing that retention deletes next.
+      // Delete the stale marker, or the segments that retention deletes next would be reported as missing.
       await this.#move(undefined).catch((error: unknown) => {
         logger.error('a file of a log cannot be deleted', { folder, cause: error });
       });
@@ -57,7 +61,7 @@ export class FirstNote {
     if (first !== undefined && first !== old) {
       this.#noted = [...others, first];
       if (old === undefined) {
-        // The note must not survive a power failure without the file that it names.
+        // Sync first: the marker must not survive a power failure unless the segment that it names does.
         await files.syncFolder(folder);
         await (await files.open(this.#pathOf(first), 'create')).close();
       } else await files.rename(this.#pathOf(old), this.#pathOf(first));

@@ -1,7 +1,7 @@
 /** During a grace period, a log hides the records that its new limits would delete. A `Log` that a program implements never hides any. */
 import type { Log, LogReader } from './log.js';
 
-/** Sequence of the oldest record that a log keeps. The records from there to `first` are hidden. */
+/** Sequence of the oldest record that a log retains. The records from there to `first` are hidden. */
 export function keptFromOf(log: Log): number {
   return log.keptFrom ?? log.first;
 }

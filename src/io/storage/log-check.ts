@@ -3,37 +3,41 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { GapBatch, Log } from './log.js';
 
-/** What the check works with. */
 export interface LogCheckParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
   /** Names the log in warnings, such as `the log of this voter`. */
   readonly subject: string;
-  /** Writes everything from memory to new files, and deletes the old files. */
+  /** Rewrites the whole content from memory to new files, and deletes the old files. */
   readonly rewrite: () => Promise<void>;
-  /** True for damage that the start has found and dealt with. */
+  /** Whether a gap is corruption that was already found and handled at startup. */
   readonly isKnown?: (gap: GapBatch) => boolean;
-  /** Repairs what else the folder needs, after files of the log were deleted. */
+  /** Restores the rest of the data directory after files of the log were deleted. */
   readonly renewFolder?: () => Promise<void>;
 }
 
-/** A node that has just started has read the whole log. */
+/**
+ * Interval between scrubs. It also delays the first one, because a node that has just started has read the whole log.
+ */
 const restMs = 3_600_000;
 const retryMs = 60_000;
 const missingRetryMs = 5000;
-/** With these a node reads at most 1 MiB in a second. */
+/** Delay between steps. Together with `stepBytes`, it limits reading to 1 MiB per second. */
 const stepMs = 250;
 const stepBytes = 256 * 1024;
 
-/** Reads a log slowly, so that damage is repaired while its content is still in memory. Otherwise only the next start would read it. */
+/**
+ * Scrubs a log in the background, so that corruption is found while the content is still in memory and the log can be
+ * rewritten. Otherwise the log would be read only at the next start. Missing files trigger an immediate repair.
+ */
 export class LogCheck {
   readonly #parts: LogCheckParts;
-  /** What is left of the running check. */
+  /** The range of sequences that the current scrub has yet to read. */
   #left: { first: number; readonly next: number } | undefined;
-  /** Stays true until a repair has succeeded. */
+  /** True from finding corruption until a repair has succeeded. */
   #isDamaged = false;
-  /** How often missing files were found, and how many of these finds are repaired. */
+  /** How often missing files were detected, and how many of those detections have been repaired. */
   readonly #missing = { found: 0, repaired: 0 };
   #isStepping = false;
   #cancelTimer: CancelTimer | undefined;
@@ -49,7 +53,7 @@ export class LogCheck {
     });
   }
 
-  /** A step that is under way ends with the log. */
+  /** Stops scheduling steps. A running step ends when the log is closed. */
   stop(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -68,7 +72,7 @@ export class LogCheck {
     if (this.#cancelTimer !== undefined) this.#stepLater(isUrgent ? Math.min(nextMs, missingRetryMs) : nextMs);
   }
 
-  /** Resolves with the time until the next step. Never rejects. */
+  /** Reads one step, and repairs the log if needed. Resolves with the delay until the next step. Never rejects. */
   async #step(): Promise<number> {
     const { log, subject, logger } = this.#parts;
     try {
@@ -100,7 +104,7 @@ export class LogCheck {
       left.first = reader.position;
       return batches.some((batch) => batch.kind === 'gap' && batch.reason === 'damaged' && isKnown?.(batch) !== true);
     } catch (error) {
-      // A block that the disk cannot read.
+      // An unreadable block counts as corruption.
       if (error instanceof ClusterError && error.code === 'disk-failed') return true;
       throw error;
     } finally {

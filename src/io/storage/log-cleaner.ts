@@ -6,19 +6,21 @@ import { SegmentLogReader } from './log-reader.js';
 import type { Segment } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
-/** Bytes that are read and sorted in one turn: a few milliseconds of work. */
+/** Bytes that are read and filtered in one step: a few milliseconds of work. */
 const stepBytes = 0x4_0000;
-/** Files that one new file replaces at most. */
+/** Maximum number of segments that are merged into one. */
 const filesMax = 64;
 
-/** What the log does for its cleaner. */
+/** The operations of the log that its cleaner needs. */
 export interface CleanerHost {
   readonly isClosing: () => boolean;
   /** Syncs everything that was appended so far. */
   readonly syncAll: () => Promise<void>;
 }
 
-/** A new file on its way. */
+/**
+ * A replacement segment that is being written. `old` lists the segments that it replaces, and `at` is the write offset.
+ */
 interface Draft {
   readonly file: OpenFile;
   readonly rewriter: SegmentRewriter;
@@ -27,8 +29,8 @@ interface Draft {
 }
 
 /**
- * Takes single records out of the files of a log. It writes files without them beside the old ones, and joins small ones. Between two steps
- * everything else goes on.
+ * Compacts a log. It copies the needed records of complete segments into a new file, merging small segments, and then
+ * swaps that file in. It works in short steps, so appends and reads continue meanwhile.
  */
 export class LogCleaner {
   readonly #log: LogContext;
@@ -40,8 +42,8 @@ export class LogCleaner {
   }
 
   /**
-   * Cleans the first file from a sequence on, and small ones behind it. Only records before `limit` may go. Resolves with `undefined` when there is no
-   * complete file.
+   * Compacts the segment that contains `from`, together with small segments after it. Only records before `limit` may
+   * be removed. Resolves with `undefined` if there is no complete segment.
    */
   async clean(from: number, limit: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
     const { segments } = this.#log;
@@ -49,7 +51,7 @@ export class LogCleaner {
     if (first === undefined || !this.#isComplete(first, limit)) return undefined;
     const next = segments.limitOf(first);
     const head = await segments.head(first);
-    // Without a header nothing of it can be read.
+    // A segment without a valid header is unreadable, so skip it.
     if (head.kind !== 'good') return { next, kept: 0, removed: 0 };
     const rewriter = new SegmentRewriter(head.header, isNeeded, this.#log.shared.checksum);
     const draft = { file: await segments.createReplacement(rewriter.name), rewriter, old: [first], at: 0 };
@@ -61,7 +63,7 @@ export class LogCleaner {
       await this.#write(draft, rewriter.finish());
       const { kept, removed } = rewriter;
       if (removed > 0 || draft.old.length > 1) {
-        // A record may be useless because of one that is still on its way to the disk.
+        // Sync the log first: a removed record may have been superseded by one that is not durable yet.
         await this.#host.syncAll();
         await this.#log.shared.gate.run('normal', () => draft.file.sync());
         isReplaced = await segments.replace(draft.old, draft.at);
@@ -78,7 +80,10 @@ export class LogCleaner {
     return segment !== undefined && segments.limitOf(segment) <= limit && !segments.isOpen(segment.name);
   }
 
-  /** Copies what is needed. Returns where it ends; `undefined` when the log was closed or deleted the records meanwhile. */
+  /**
+   * Copies the needed records, adding further segments while the draft is small. Returns the sequence after the copied
+   * range, or `undefined` if the log was closed or deleted the records meanwhile.
+   */
   async #copy(draft: Draft, limit: number): Promise<number | undefined> {
     const { segments, shared } = this.#log;
     const { old, rewriter } = draft;

@@ -5,10 +5,10 @@ import type { WriterSegment } from './machine/writer-segment.js';
 import { isAbsent } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
-/** What the disk side of a log tells it. */
+/** Callbacks through which `LogDisk` reports to its log. */
 export interface LogDiskEvents {
   hasReaders(): boolean;
-  /** Never rejects. */
+  /** Checks for deleted or replaced segment files. Never rejects. */
   checkFiles(): Promise<void>;
   wrote(): void;
   writeFailed(fault: DiskFault): void;
@@ -19,14 +19,18 @@ export interface LogDiskEvents {
   doubted(from: number, cause: unknown): void;
 }
 
-/** Carries out what a log's writer decides: writes and syncs its files. */
+/** Performs the I/O that a `LogWriter` requests: it creates, writes and syncs segment files. */
 export class LogDisk implements WriterEffects {
   readonly #log: LogContext;
   readonly #events: LogDiskEvents;
-  /** New segments whose names may not survive a power failure yet. */
+  /** New segments whose directory entries have not been synced yet. */
   readonly #unnamed = new Set<WriterSegment>();
-  /** The file that seemed to be deleted and was not. Some file systems say so of every file, and a listing for each sync would be slow. */
+  /**
+   * A segment that `isRemoved` wrongly reported as deleted. It is not checked again: some file systems report that for
+   * every file, and listing the directory on each sync would be slow.
+   */
   #misjudged: WriterSegment | undefined;
+  /** The last I/O error, which is passed on as the cause when records are dropped or may be lost. */
   #cause: unknown;
 
   constructor(log: LogContext, events: LogDiskEvents) {
@@ -45,12 +49,12 @@ export class LogDisk implements WriterEffects {
 
   leave(segment: WriterSegment): void {
     this.#unnamed.delete(segment);
-    // Nothing of it is needed any more; a fault of closing changes nothing.
+    // The segment is no longer written, so a failure to close it is only logged.
     const { segments } = this.#log;
     const closed = segments
       .close(segment.name)
       .catch((cause: unknown) => this.#report('closing a log file failed', cause));
-    // Each attempt on a failing disk makes a draft, and those would fill the disk.
+    // Each attempt on a failing disk creates a temporary file. Remove it, or these files would fill the disk.
     if (segment.replaces) segments.removeDraft(segment.name, closed);
   }
 
@@ -100,7 +104,7 @@ export class LogDisk implements WriterEffects {
     if (place !== undefined) await place;
     try {
       const file = await segments.writable(segment.name);
-      // If the file system cannot tell, the names decide.
+      // If `isRemoved` fails, fall back to checking the directory listing.
       const seemsRemoved = segment === this.#misjudged ? undefined : file.isRemoved().catch(() => true);
       await this.#syncTimed(file);
       if (await seemsRemoved) await this.#checkName(segment);
@@ -116,7 +120,7 @@ export class LogDisk implements WriterEffects {
     this.#events.synced();
   }
 
-  /** A sync is slow enough to time each one. */
+  /** Syncs a file and records the duration. Syncs are slow enough that every one can be timed. */
   async #syncTimed(file: OpenFile): Promise<void> {
     const { clock, metrics, disk } = this.#log.shared;
     const [begunAt, busyBeforeMs] = [clock.now(), clock.busyMs?.() ?? 0];
@@ -125,7 +129,8 @@ export class LogDisk implements WriterEffects {
     } finally {
       const durationMs = clock.now() - begunAt;
       metrics.syncLatency?.record(durationMs);
-      // A busy process sees the end of a sync late. That is no fault of its disk, and a handover would only add work.
+      // Subtract the time that the event loop was busy. That delay is not the disk's, and a leader handover would only
+      // add load.
       disk.noteSync(durationMs - ((clock.busyMs?.() ?? 0) - busyBeforeMs));
     }
   }
@@ -138,7 +143,10 @@ export class LogDisk implements WriterEffects {
     segments.noteSynced(segment.name);
   }
 
-  /** A sync of a deleted file succeeds, and keeps nothing. Retention may have deleted it, which is no fault. */
+  /**
+   * Throws if the segment was deleted externally: syncing a deleted file succeeds but stores nothing. Deletion by
+   * retention is not an error.
+   */
   async #checkName(segment: WriterSegment): Promise<void> {
     const { name } = segment;
     await this.#events.checkFiles();

@@ -2,7 +2,7 @@ import { closingBytes, encodeClosing } from './machine/closing-mark.js';
 import { WriterSegment } from './machine/writer-segment.js';
 import type { LogContext } from './storage-context.js';
 
-/** A log that nothing is written to at present. */
+/** The state of a log with no write in progress. `life` is its generation. */
 export interface RestingLog {
   readonly id: string;
   readonly first: number;
@@ -14,8 +14,8 @@ export interface RestingLog {
 }
 
 /**
- * Begins a new file at `next`, which ends the older ones there. Nothing is deleted from them: either the new file is there after a power
- * failure, or the log is as it was.
+ * Truncates the log by starting a new segment at `next`, which supersedes the older segments from there on. Their
+ * content is not modified, so after a power failure either the new segment exists or the log is unchanged.
  */
 export async function cutLog(log: RestingLog, next: number, { segments, shared }: LogContext): Promise<WriterSegment> {
   const life = log.life + 1;
@@ -36,8 +36,9 @@ export async function cutLog(log: RestingLog, next: number, { segments, shared }
 }
 
 /**
- * Writes the mark that lets the next opening trust the end of the log, once everything is synced. The mark itself is not: without it, the last file is read.
- * The log may go on meanwhile, behind it.
+ * Writes the closing mark, which lets the next open trust the end of the log. Call it only when everything is synced.
+ * The mark itself is not synced: if it is lost, the last segment is scanned. Records may be appended after it
+ * meanwhile.
  */
 export async function markEnd(log: RestingLog, { segments, shared }: LogContext): Promise<void> {
   const { segment } = log;

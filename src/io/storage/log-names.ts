@@ -2,8 +2,9 @@ import { ClusterError } from '../../base/errors.js';
 import { bytesToText, isWellFormed, textToBytes } from '../../base/text.js';
 
 /**
- * Names of logs as names of folders. Users name streams, so any text must work on any file system, also on one that takes `A` and `a` for the same:
- * everything but lower-case letters, digits, `.`, `_` and `-` is written as `%` and two digits.
+ * Encodes a log name as a directory name. Users name streams, so any string must work on any file system, including a
+ * case-insensitive one. Every byte except lower-case letters, digits, `.`, `_` and `-` is percent-encoded, and so is a
+ * leading dot.
  */
 export function logFolderName(name: string): string {
   const folder = Array.from(textToBytes(name), (byte, index) => {
@@ -19,7 +20,7 @@ export function logFolderName(name: string): string {
   return folder;
 }
 
-/** The log's name that a folder stands for; `undefined` when none does. */
+/** Decodes a directory name to its log name. Returns `undefined` if it is not a valid encoding. */
 export function logNameOf(folder: string): string | undefined {
   if (!/^(?:[a-z0-9._-]|%[0-9a-f]{2})+$/.test(folder)) return undefined;
   const bytes: number[] = [];

@@ -8,7 +8,7 @@ import {
 } from '../../base/option-checks.js';
 import type { Durability, LogOptions, LogRetention } from './log.js';
 
-/** `LogOptions` with every default applied, and what follows from them. */
+/** `LogOptions` with defaults applied and derived values added. */
 export interface ResolvedLogOptions {
   readonly durability: Durability;
   readonly syncIntervalMs: number;
@@ -19,13 +19,13 @@ export interface ResolvedLogOptions {
   readonly mayDrop?: LogOptions['mayDrop'];
   readonly findGrace?: LogOptions['findGrace'];
   readonly usesReserve?: LogOptions['usesReserve'];
-  /** Where a new file begins. */
+  /** Size at which a new segment is started. */
   readonly segmentBytes: number;
-  /** Most bytes that may wait for the disk. */
+  /** Maximum number of bytes that may be queued for the disk. */
   readonly waitingBytesMax: number;
 }
 
-/** Applies defaults and checks; throws `invalid-options` and names the option. */
+/** Applies defaults and validates the options. Throws `invalid-options`, naming the invalid option. */
 export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   checkOptionNames(given, optionNames, 'a log');
   const options = { ...defaults, ...withoutUndefined(given) };
@@ -54,7 +54,10 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   };
 }
 
-/** Files are deleted whole: with eight of them, a log exceeds its limit by an eighth. */
+/**
+ * Default segment size: an eighth of the byte limit. Only whole segments are deleted, so a log exceeds its limit by up
+ * to one segment.
+ */
 function segmentBytesOf({ bytes = Infinity, bytesMax = Infinity }: LogRetention): number {
   return Math.min(segmentBytesMax, Math.max(segmentBytesMin, Math.ceil(Math.min(bytes, bytesMax) / 8)));
 }
@@ -95,9 +98,12 @@ const defaults = {
   priority: 'normal',
 } as const;
 
-/** After a crash, one file is read to find the end of the log: 64 MiB take 0.1 s. */
+/**
+ * Largest default segment size. After a crash, one segment is scanned to find the end of the log, which takes 0.1 s for
+ * 64 MiB.
+ */
 const segmentBytesMax = 0x400_0000;
 const segmentBytesMin = 0x4000;
 
-/** One tenth of a second of a quick disk, and space for the largest record. */
+/** Limit of the write queue: what a fast disk writes in 0.1 s, and enough for the largest record. */
 const waitingBytesMax = 0x100_0000;

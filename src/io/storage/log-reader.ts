@@ -7,25 +7,28 @@ import type { GapBatch, LogBatch, LogReader } from './log.js';
 import { readWindow } from './read-window.js';
 import { indexOf, type Segment, type SegmentFiles } from './segment-files.js';
 
-/** What a reader needs of its log. */
+/** The view of a log that its readers use. */
 export interface ReadableLog {
   readonly first: number;
   readonly end: number;
   readonly files: SegmentFiles;
   readonly checksum: Checksum;
-  /** Resolves when `end` grew, or the log was closed. */
+  /** Resolves when `end` has advanced or the log has been closed. */
   more(): Promise<void>;
   forget(reader: SegmentLogReader): void;
 }
 
-/** A segment that is being read. */
+/** The segment that is being read, with its open file and the position in it. */
 interface Place {
   readonly segment: Segment;
   readonly file: OpenFile;
   readonly walk: SegmentWalk;
 }
 
-/** Reads a log from its files. Between two calls of `next` it keeps an open file and a place in it, no records. */
+/**
+ * Reads the batches of a log from its segment files, and waits at the end for new records. Deleted and corrupt ranges
+ * are returned as gaps. Between calls of `next`, it holds an open file and a position, but no records.
+ */
 export class SegmentLogReader implements LogReader {
   readonly #log: ReadableLog;
   readonly #findFirst: () => number;
@@ -33,10 +36,13 @@ export class SegmentLogReader implements LogReader {
   #place: Place | undefined;
   #isReading = false;
   #isClosed = false;
-  /** The first read goes to the disk, because a new reader may be looking for damage. */
+  /**
+   * Whether reads may use the cache of recent writes. The first read always goes to the disk, because a new reader may
+   * be checking for corruption.
+   */
   #isFollowing = false;
 
-  /** `findFirst` returns the oldest record that this reader may see. The files MUST have it. */
+  /** `findFirst` returns the oldest sequence that this reader may see. It MUST still be in the files. */
   constructor(log: ReadableLog, from: number, findFirst = (): number => log.first) {
     this.#log = log;
     this.#findFirst = findFirst;
@@ -58,7 +64,10 @@ export class SegmentLogReader implements LogReader {
     }
   }
 
-  /** The log's end was cut: what was read beyond it is void, and the same sequences come again. */
+  /**
+   * Called when the log was truncated at `next`. Anything read beyond it is invalid, and those sequences will be read
+   * again.
+   */
   rewind(next: number): void {
     if (this.#position <= next) return;
     this.#position = next;
@@ -96,7 +105,8 @@ export class SegmentLogReader implements LogReader {
     let wantedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     for (;;) {
       const base = walk.at;
-      // With the header behind a large batch, the next read knows its length, and does not begin with a window that is too short.
+      // Also read the header after a large batch, so that the next read knows its length and does not start with too
+      // small a window.
       const withHeaderBytes = Math.min(walk.wantedBytes + batchHeaderBytes, segment.bytes - base);
       const lengthBytes = Math.max(wantedBytes, walk.wantedBytes, withHeaderBytes);
       const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
@@ -106,12 +116,15 @@ export class SegmentLogReader implements LogReader {
       const isEnd = this.#collect(place, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
       if (isEnd) await this.#finish(place, limit, batches);
       if (isEnd || batches.length > 0) return batches;
-      // Nothing fitted, or the window held nothing but damage.
+      // The window held no complete batch, or only corrupt bytes, so read again.
       wantedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     }
   }
 
-  /** Takes what the window holds. True at the end of what can be read now. */
+  /**
+   * Adds the batches and gaps in the window to `batches`. Returns true at the end of what can currently be read from
+   * the segment.
+   */
   #collect(
     { walk, segment }: Place,
     window: { readonly bytes: Uint8Array; readonly base: number; readonly isEnd: boolean },
@@ -137,14 +150,20 @@ export class SegmentLogReader implements LogReader {
     }
   }
 
-  /** The walk ended: at the end of the log, at the end of the segment, or because the rest of it cannot be read. */
+  /**
+   * Handles the end of a walk. At the end of the log, the segment stays open. Otherwise it is closed, and an unreadable
+   * rest is reported as a gap.
+   */
   async #finish({ walk, segment }: Place, limit: number, batches: LogBatch[]): Promise<void> {
     if (walk.expected < limit) batches.push(this.#gapTo(limit, 'damaged'));
     else if (this.#position < this.#log.files.limitOf(segment)) return;
     await this.#leave();
   }
 
-  /** `undefined` when the segment was deleted or replaced meanwhile: the next try finds what is there now. */
+  /**
+   * Opens the segment that contains the position. Returns `undefined` if it was deleted or replaced meanwhile, so that
+   * the caller retries.
+   */
   async #open(): Promise<Place | undefined> {
     const { files, checksum, end } = this.#log;
     const segment = must(files.find(this.#position), 'a segment with the record');
@@ -164,7 +183,10 @@ export class SegmentLogReader implements LogReader {
     return undefined;
   }
 
-  /** Finds a batch shortly before the position. Small steps, as a reader with little credit takes them, would take long here. */
+  /**
+   * Finds a batch that starts shortly before the position. It uses large reads, because scanning with the small
+   * `maxBytes` of a reader with little credit would be slow.
+   */
   async #seek(
     segment: Segment,
     file: OpenFile,
@@ -177,7 +199,7 @@ export class SegmentLogReader implements LogReader {
     const end = index.findEnd(this.#position) ?? segment.bytes;
     while (walk.expected < this.#position) {
       const base = walk.at;
-      // Only damage, or a file that has grown meanwhile, leads beyond the end.
+      // The walk passes `end` only if the file is corrupt or has grown meanwhile.
       const lengthBytes = Math.max(base < end ? Math.min(seekBytes, end - base) : seekBytes, walk.wantedBytes);
       const bytes = await readWindow(file, base, lengthBytes);
       const window = { bytes, base, isEnd: bytes.length < lengthBytes };
@@ -206,5 +228,5 @@ export class SegmentLogReader implements LogReader {
   }
 }
 
-/** Read at once while a reader looks for its place. */
+/** Size of each read while seeking. */
 const seekBytes = 0x8_0000;

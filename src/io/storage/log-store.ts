@@ -8,14 +8,14 @@ import { rewriteEnd } from './rewrite-end.js';
 import { SegmentLog } from './segment-log.js';
 import type { StorageContext } from './storage-context.js';
 
-/** All logs of a data folder. One timer serves them all. */
+/** Opens, recovers and tracks all logs of a data directory. One timer runs the periodic maintenance of all of them. */
 export class LogStore implements Logs {
   readonly #context: StorageContext;
-  /** `undefined` while a log is being opened. */
+  /** Open logs by name. The value is `undefined` while a log is being opened or removed. */
   readonly #logs = new Map<string, SegmentLog | undefined>();
   #cancelLook: CancelTimer | undefined;
   #isClosed = false;
-  /** Counts the logs that were checked for missing files. */
+  /** Round-robin position of the check for missing files. */
   #turn = 0;
   #isChecking = false;
   #hasFoundMissing = false;
@@ -34,7 +34,7 @@ export class LogStore implements Logs {
       const found = this.#mendTime(await openLog({ name, folder, files, logger, checksum }, options.damage), options);
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isAtRest(found) ? found : await this.#makeSafe(name, found, options);
-      // Other logs know from their snapshots where they must begin.
+      // Only `skip` logs need a start marker. The others know from their snapshots where they must begin.
       if (options.damage === 'skip') opened.files.useNote(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
@@ -86,31 +86,35 @@ export class LogStore implements Logs {
   }
 
   /**
-   * The process that wrote the last records ended before it synced them. They may be read and passed on now, so they must stay; and what was cut off must
-   * not come back.
+   * Makes the tail of a log durable after an unclean shutdown. The previous process may not have synced its last
+   * records. They can now be read and forwarded, so they must not be lost, and records that were cut off must not
+   * reappear.
    */
   async #makeSafe(name: string, opened: OpenedLog, { priority, durability }: ResolvedLogOptions): Promise<OpenedLog> {
     const { gate, checksum, newId, logger } = this.#context;
     const sync = (work: () => Promise<void>): Promise<void> => gate.run(priority, work);
     const isPromised = durability === 'synced';
     if (!isPromised) await syncEnd(opened, sync);
-    // A new file even without records. After a failed sync the last life may be in memory only, and it must never be used again.
-    // The batches that are left may know only of a sync in a file that is gone.
+    // Start a new segment even if there is nothing to copy: after a failed sync, the last generation may exist only in
+    // the page cache, and it must never be reused. `synced` is clamped, because the remaining batches may refer to a
+    // sync in a segment that has been deleted.
     const from = isPromised ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
     } catch (cause) {
-      // As on a full disk. The old files can still be read.
+      // The rewrite can fail on a full disk, for example. The old segments remain readable.
       logger.error('the end of a log could not be written again', { log: name, cause });
       await syncEnd(opened, sync);
-      // New records go to a new file: a sync of the old one may have failed, and the attempt may have left a file with its life.
+      // Append to a new segment in a new generation: a sync of the old segment may have failed, and the attempt may
+      // have left a file with the current generation.
       return { ...opened, segment: undefined, life: opened.life + 1 };
     }
   }
 
   /**
-   * The age of a record counts from its arrival. If a crash has taken that time, the record may have come a moment ago, but not in the future.
-   * If the clock is behind a time that this node has stored itself, the clock is wrong, so the stored times count.
+   * Corrects the time of the last append for a log with forwarded records (`hasOrigins`). Their age counts from their
+   * arrival, a time that a crash may have lost. They may have arrived just now, but not in the future. If the clock is
+   * behind a time that this node stored itself, the clock is wrong and the stored times are used.
    */
   #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
@@ -130,7 +134,10 @@ export class LogStore implements Logs {
     this.#cancelLook = clock.setTimer(after(clock.now(), lookPeriodMs), () => void this.#look());
   }
 
-  /** What all logs need from time to time: retention, files that are not used closed, the space of the disk. */
+  /**
+   * Periodic maintenance: polls the disk space, applies retention, closes idle files, retries failed logs, and checks
+   * for missing files.
+   */
   async #look(): Promise<void> {
     const { disk, logger } = this.#context;
     try {
@@ -147,7 +154,10 @@ export class LogStore implements Logs {
     if (!this.#isChecking) await this.#checkFiles();
   }
 
-  /** Idle logs take turns, so that the work does not grow with their number. A file is seldom deleted alone, so after a find all are checked. */
+  /**
+   * Checks two logs per call, round-robin, so that the cost does not grow with the number of idle logs, plus any log
+   * with an unlinked open file. Files are rarely deleted alone, so if one is missing, all logs are checked.
+   */
   async #checkFiles(): Promise<void> {
     this.#isChecking = true;
     const logs = [...this.#logs.values()].filter((log) => log !== undefined);
@@ -162,12 +172,12 @@ export class LogStore implements Logs {
   }
 }
 
-/** A log without records, or one that was closed cleanly. */
+/** Whether the log has no segments or was closed cleanly. */
 function isAtRest({ files, synced, next, segment }: OpenedLog): boolean {
   return files.all.length === 0 || (synced === next && segment !== undefined);
 }
 
-/** Syncs what a process may have left in its last segments. */
+/** Syncs the segments that the previous process may have left unsynced. */
 async function syncEnd(
   { files, synced }: OpenedLog,
   sync: (work: () => Promise<void>) => Promise<void>,
@@ -179,5 +189,5 @@ async function syncEnd(
   await files.closeAll();
 }
 
-/** Short enough to see a disk fill up before it is full: 5 s at 50 MB/s are 250 MB. */
+/** Interval of the maintenance. It is short enough to notice a filling disk in time: 5 s at 50 MB/s are 250 MB. */
 const lookPeriodMs = 5000;

@@ -1,7 +1,7 @@
 import type { LogWriter } from './machine/log-writer.js';
 import type { Durability } from './log.js';
 
-/** Those who wait for records of one log to be stored, by how safe they want them. */
+/** The pending `stored()` calls of one log, grouped by the durability that they wait for. */
 export class LogWaiters {
   readonly #writer: LogWriter;
   readonly #own: Durability;
@@ -14,7 +14,7 @@ export class LogWaiters {
     this.#own = own;
   }
 
-  /** Waits for everything that was appended so far. */
+  /** Resolves when everything appended so far has reached `durability`. */
   wait(durability: Durability): Promise<void> {
     const writer = this.#writer;
     const { next } = writer;
@@ -27,7 +27,7 @@ export class LogWaiters {
     return writer.storedNext >= next ? done : (this.#stored ??= new StoredWaiters()).wait(next);
   }
 
-  /** True when somebody waits for a sync that the log would not do by itself. */
+  /** True if a caller waits for a sync that the log's own durability would not trigger. */
   get wantsSync(): boolean {
     return this.#synced !== undefined && !this.#synced.isEmpty;
   }
@@ -51,7 +51,10 @@ export class LogWaiters {
     this.#synced?.fail(from, error);
   }
 
-  /** Records that were acknowledged as written may not survive a power failure: only those who wanted that hear of it. */
+  /**
+   * Called when records that were acknowledged as written may not survive a power failure. Rejects only the callers
+   * that wait for `synced`.
+   */
   doubt(from: number, error: Error): void {
     this.#synced?.fail(from, error);
   }
@@ -59,17 +62,19 @@ export class LogWaiters {
 
 const done = Promise.resolve();
 
-/** Those who wait until records are stored. All who ask in one turn share one promise. */
+/**
+ * A queue of promises that wait for the log to reach a sequence. All callers in one event loop turn share a promise.
+ */
 class StoredWaiters {
   readonly #waits: StoredWait[] = [];
-  /** The promise of this turn; its wait is the last one. */
+  /** The promise of the current turn. It belongs to the last entry of `#waits`. */
   #ofTurn: Promise<void> | undefined;
 
   get isEmpty(): boolean {
     return this.#waits.length === 0;
   }
 
-  /** Waits for everything before `next`, and what comes in the rest of the turn. */
+  /** Waits for all records before `next`. Later calls in the same turn extend the wait. */
   wait(next: number): Promise<void> {
     const last = this.#waits.at(-1);
     if (this.#ofTurn !== undefined && last !== undefined) {
@@ -77,7 +82,7 @@ class StoredWaiters {
       return this.#ofTurn;
     }
     const promise = new Promise<void>((resolve, reject) => this.#waits.push({ next, resolve, reject }));
-    // Who asked may not listen any more; the log has reported the fault.
+    // Avoid an unhandled rejection if the caller ignores the promise. The log has already reported the error.
     promise.catch(() => undefined);
     this.#ofTurn = promise;
     return promise;
@@ -87,13 +92,13 @@ class StoredWaiters {
     this.#ofTurn = undefined;
   }
 
-  /** Everything before `next` is stored. */
+  /** Resolves the waits that are satisfied now that all records before `next` are stored. */
   settle(next: number): void {
     while ((this.#waits[0]?.next ?? Number.POSITIVE_INFINITY) <= next) this.#waits.shift()?.resolve();
     if (this.isEmpty) this.#ofTurn = undefined;
   }
 
-  /** Nothing from `from` on will be stored. */
+  /** Rejects the waits that include a record at or after `from`. */
   fail(from: number, error: Error): void {
     while ((this.#waits.at(-1)?.next ?? 0) > from) this.#waits.pop()?.reject(error);
     this.#ofTurn = undefined;

@@ -1,20 +1,26 @@
 /**
- * Logs: rows of records that survive the process and, if wanted, a power failure. Every log of a node lies in its data directory.
+ * Append-only logs of records that survive the process and, optionally, a power failure. Every log of a node is in its
+ * data directory.
  *
- * A record is known by (log id, life, sequence). Sequences grow by one from 1. Each opening of a log, and each cut of its end, begins a
- * new life: a number that was lost with unsynced data and given again is never mistaken for a repetition.
+ * A record is identified by log id, generation (`life`) and sequence. Sequences start at 1 and increase by one. Each
+ * opening of a log, and each truncation, starts a new generation. So if a sequence is lost with unsynced data and
+ * assigned again, the new record is never mistaken for a duplicate.
  *
- * Small state (positions, sessions, settings) does not need a log of its own: see `StateStore`, whose tables share one.
+ * Small state (positions, sessions, settings) does not need its own log: see `StateStore`, whose tables share one.
  */
 export interface Logs {
   /**
-   * Opens a log, and makes it if it does not exist. A second opening before `close` rejects with `in-use`. An open log that nobody uses
-   * costs no timer, no open file and less than 4 KB.
+   * Opens a log, creating it if needed. Opening it again before `close` rejects with `in-use`. An idle open log costs
+   * no timer, no open file and less than 4 KB.
    *
-   * Names are the caller's text, 1 to 200 characters long. Lower-case letters, digits, `.`, `_` and `-` count as one, each byte of others as three.
+   * A name is any string of 1 to 200 characters. Lower-case letters, digits, `.`, `_` and `-` count as one; each byte
+   * of other characters counts as three.
    */
   open(name: string, options?: LogOptions): Promise<Log>;
-  /** Names of all logs in the folder, open or not. Those that begin with `$` belong to the storage itself and are left out. */
+  /**
+   * Lists all logs in the data directory, open or not. Names that begin with `$` belong to the storage itself and are
+   * omitted.
+   */
   list(): Promise<readonly string[]>;
   /** Deletes a log that is not open. */
   remove(name: string): Promise<void>;
@@ -30,47 +36,59 @@ export interface Logs {
 export type Durability = 'written' | 'interval' | 'synced';
 
 /**
- * When a record must be on its way to the disk.
+ * When a record must be written.
  *
- * - `turn`: at the end of this turn.
- * - `tick`: nobody waits for it. While such records come densely, they are written together within 40 ms, or as soon as somebody waits.
+ * - `turn`: at the end of this event loop turn.
+ * - `tick`: nobody waits for the record. While such records arrive frequently, they are written together within 40 ms,
+ *   or as soon as a caller waits.
  */
 export type WriteTiming = 'turn' | 'tick';
 
-/** How a log is kept. Each opening says it again. */
+/** Options of a log. They are not stored, so pass them each time it is opened. */
 export interface LogOptions {
-  /** What `stored()` waits for. @defaultValue 'synced' */
+  /** The durability that `stored()` waits for. @defaultValue 'synced' */
   readonly durability?: Durability;
-  /** For `interval`: the longest time between two syncs while records come. From 10 to 600,000. @defaultValue 1000 */
+  /**
+   * For `interval`: the longest time between two syncs while records are appended. From 10 to 600,000. @defaultValue
+   * 1000
+   */
   readonly syncIntervalMs?: number;
-  /** What may be deleted from the front. @defaultValue nothing is deleted by itself */
+  /** Limits beyond which the oldest records are deleted. @defaultValue nothing is deleted by itself */
   readonly retention?: LogRetention;
   /**
-   * What to do with damage. `skip`: readers get a gap and continue. `cut`: the same, but damage behind which nothing was acknowledged ends the
-   * log, for records that build on each other. `refuse`: like `cut`, and `open` reads everything and rejects with `damaged` when
-   * acknowledged records are missing. @defaultValue 'skip'
+   * How to handle corruption. `skip`: readers get a gap and continue. `cut`: like `skip`, but the log is truncated at
+   * corruption after which nothing was acknowledged; for records that depend on each other. `refuse`: like `cut`, and
+   * `open` reads everything and rejects with `damaged` if acknowledged records are missing. @defaultValue 'skip'
    */
   readonly damage?: 'skip' | 'cut' | 'refuse';
-  /** Where a new file begins: files are deleted whole. From 16 KiB to 1 GiB. @defaultValue 64 MiB, or an eighth of the smallest limit of bytes */
+  /**
+   * Size at which a new file is started. Only whole files are deleted. From 16 KiB to 1 GiB. @defaultValue 64 MiB, or
+   * an eighth of the smallest limit of bytes
+   */
   readonly fileBytes?: number;
-  /** Syncs of `high` never wait for those of other logs. For the registry alone. @defaultValue 'normal' */
+  /** With `high`, syncs never wait for those of other logs. Reserved for the registry. @defaultValue 'normal' */
   readonly priority?: 'high' | 'normal';
   /** Called when `drop-oldest` deletes records that a hold or the limits would keep: those from `from` to before `next`. It must not throw. */
   readonly onDropped?: (from: number, next: number) => void;
   /**
-   * Asked before `drop-oldest` deletes the records before `next` for a disk that is nearly full, and again some seconds after a no. With `isFull`, the
-   * disk refuses records already. It must not throw. @defaultValue always yes
+   * Called before `drop-oldest` deletes the records before `next` because the disk is nearly full. If it returns false,
+   * it is called again some seconds later. `isFull` means that the disk already rejects records. It must not throw. @defaultValue
+   * always yes
    */
   readonly mayDrop?: (next: number, isFull: boolean) => boolean;
-  /** @internal Returns the grace period that the log is in now. */
+  /** @internal Returns the log's current grace period, if any. */
   readonly findGrace?: () => LogGrace | undefined;
-  /** @internal Asked on a full disk. With true, the log takes records all the same, because they lead to more space. */
+  /**
+   * @internal Called when the disk is full. If it returns true, the log accepts records anyway, because they will free
+   * space.
+   */
   readonly usesReserve?: () => boolean;
 }
 
 /**
- * @internal The limits of a grace period. Records within them stay in the files although `first` passes them, and the next opening has them
- * again. With `isReadable`, the limits of the log do not pass them either. With `allowsTrim`, `trim` deletes while no record is hidden.
+ * @internal The retention limits during a grace period. Records within them stay on disk even when `first` moves past
+ * them, and are readable again after reopening. With `isReadable`, the log's own limits do not move `first` past them
+ * either. With `allowsTrim`, `trim` still deletes records as long as none is hidden.
  */
 export interface LogGrace extends Pick<LogRetention, 'ageMs' | 'bytes' | 'records'> {
   readonly isReadable: boolean;
@@ -78,17 +96,17 @@ export interface LogGrace extends Pick<LogRetention, 'ageMs' | 'bytes' | 'record
 }
 
 /**
- * Limits of a log. Whole files are deleted, so a little more than the limits stays on the disk; `first` says where reading begins.
- * What a hold still needs is kept beyond `ageMs`, `bytes` and `records`, up to `bytesMax`.
+ * Retention limits of a log. Only whole files are deleted, so slightly more than the limits stays on disk; reading
+ * begins at `first`. Records that a hold needs are retained beyond `ageMs`, `bytes` and `records`, up to `bytesMax`.
  */
 export interface LogRetention {
-  /** Records that are older are deleted, in milliseconds. */
+  /** Age above which records are deleted, in milliseconds. */
   readonly ageMs?: number;
   /** Above this size, the oldest records are deleted. */
   readonly bytes?: number;
   /** Above this number, the oldest records are deleted. */
   readonly records?: number;
-  /** The most that the log may take on the disk, held records included. @defaultValue no limit but the disk */
+  /** Maximum size of the log on disk, including held records. @defaultValue no limit but the disk */
   readonly bytesMax?: number;
   /**
    * At `bytesMax`, or when the disk is nearly full: `drop-oldest` deletes held records too, and their readers get a gap; `refuse` makes
@@ -100,105 +118,137 @@ export interface LogRetention {
 /** One log that is open for reading and writing. After `close` every method throws or rejects with `stopped`. */
 export interface Log {
   readonly name: string;
-  /** Random, made with the log, 32 hexadecimal digits: a deleted log of the same name had another. */
+  /**
+   * Random id of 32 hexadecimal digits, assigned when the log is created. A recreated log of the same name gets a new
+   * id.
+   */
   readonly id: string;
-  /** The life of records that are appended now. */
+  /** The generation of the records that are appended now. */
   readonly life: number;
   /** Sequence of the oldest record that can be read; equals `end` when there is none. */
   readonly first: number;
-  /** @internal The logs of a program have no grace period and lack this member, so use `keptFromOf`. */
+  /**
+   * @internal Oldest retained sequence, including hidden records. A log that a program implements has no grace period
+   * and omits this member, so use `keptFromOf`.
+   */
   readonly keptFrom?: number;
-  /** @internal What `findGrace` returned when the log last applied its limits, or when it was opened. */
+  /** @internal The result of `findGrace` when the log last applied its limits or was opened. */
   readonly grace?: LogGrace | undefined;
-  /** Readers see the records before this one: those that are stored as the log's durability asks. */
+  /** End of the readable records. All records before this sequence are stored with the log's durability. */
   readonly end: number;
   /** The sequence that the next record gets. */
   readonly next: number;
   /** Bytes on the disk. */
   readonly bytes: number;
-  /** What was wrong with the end of the log when it was opened; `undefined` when nothing was. */
+  /** Describes the incomplete end that was cut off when the log was opened. `undefined` if the end was intact. */
   readonly loss: LogLoss | undefined;
-  /** Optional. Set when files were deleted or replaced under the open log, or the oldest ones were deleted before its opening: where the oldest of them began. Readers get their records as damaged. */
+  /**
+   * Optional. First sequence of the oldest missing file. Set if files were deleted or replaced while the log was open,
+   * or the oldest ones were deleted before it was opened. Readers get their records as a `damaged` gap.
+   */
   readonly missingFrom?: number | undefined;
 
   /**
-   * Takes a record and returns its sequence. It is written with others at the end of this turn, or as `timing` says; `stored()` says when it is safe. The
-   * bytes are copied, so the caller may use them, and the object, again.
+   * Appends a record and returns its sequence. Records are written in batches at the end of this event loop turn, or as
+   * `timing` says; use `stored()` to wait for that. The bytes are copied, so the caller may reuse them and the object.
    *
-   * Throws, and takes nothing: `too-large` above 16 MiB; `overloaded` while too many bytes wait for the disk (see `ready`); `disk-full`
-   * when the log or the disk is full; `disk-failed` for some seconds after the disk has failed twice.
+   * Throws, and appends nothing: `too-large` above 16 MiB; `overloaded` while too many bytes are queued for the disk
+   * (see `ready`); `disk-full` when the log or the disk is full; `disk-failed` for some seconds after the disk has
+   * failed twice.
    */
   append(record: LogRecord, timing?: WriteTiming): number;
   /**
-   * Takes a whole batch as `LogReader` gave it, here or on another node, and returns the sequence of its first record. It is stored
-   * completely or not at all. Throws like `append`, and `invalid-value` for a malformed one.
+   * Appends a whole batch from a `LogReader` of this or another node, and returns the sequence of its first record. It
+   * is stored completely or not at all. Throws like `append`, and `invalid-value` for a malformed batch.
    */
   appendBatch(batch: NewBatch): number;
   /**
-   * Resolves when everything appended so far is stored: as safe as the log's durability says, or as `durability` asks. All callers of one
-   * turn share one promise. Rejects with `disk-failed` or `disk-full` when it cannot be stored; it may be there after all.
-   * With the timing `tick`, the caller only wants to know the result, and records continue waiting.
+   * Resolves when everything appended so far is stored with the given `durability`, by default that of the log. All
+   * callers in one event loop turn share a promise. Rejects with `disk-failed` or `disk-full` if storing fails; the
+   * records may have been stored anyway. With the timing `tick`, the call only observes the result and does not make
+   * the write happen sooner.
    */
   stored(durability?: Durability, timing?: WriteTiming): Promise<void>;
-  /** Resolves when `append` has space again after `overloaded`; at once when it has. */
+  /** Resolves when `append` has space again after `overloaded`, or immediately if it has space. */
   ready(): Promise<void>;
 
-  /** Reads from a sequence on: first what is there, then what comes. Before `first` it begins with a gap. Any number may read at once. */
+  /**
+   * Reads from a sequence on: first the stored records, then new ones as they arrive. A start before `first` yields a
+   * gap. Any number of readers may run concurrently.
+   */
   read(from: number): LogReader;
-  /** @internal The logs of a program lack this member too, so use the function `readKept`. */
+  /**
+   * @internal Like `read`, but includes hidden records. A log that a program implements omits this member, so use the
+   * function `readKept`.
+   */
   readKept?(from: number): LogReader;
-  /** About how many bytes the records from a sequence on take on the disk; 0 only when there are none. */
+  /** Approximate size on disk of the records from a sequence on. It is 0 only if there are none. */
   bytesFrom(sequence: number): number;
   /** The sequence of the first record that was appended at this time or later; `next` when there is none. */
   findTime(wallMs: number): Promise<number>;
-  /** Keeps records from `from` on until the hold moves or ends. Holds are not stored: make them again before anything is deleted. */
+  /**
+   * Retains the records from `from` on until the hold is moved or released. Holds are not stored, so recreate them
+   * after opening, before anything is deleted.
+   */
   hold(from: number): LogHold;
-  /** Deletes records before this one, as far as no hold needs them. Files go when all their records are deleted. */
+  /**
+   * Deletes the records before this sequence, except those that a hold needs. A file is removed once all its records
+   * are deleted.
+   */
   trim(before: number): void;
-  /** Optional. Call it when all records are stored. Later ones go to a new file, so that `trim` can remove all present records from the disk. */
+  /**
+   * Optional. Starts a new file for later records, so that `trim` can remove all current records from the disk. Call it
+   * when all records are stored.
+   */
   endFile?(): void;
   /** Optional. The first sequence in the file that has this record. `trim` deletes only whole files, so after a `trim` up to there every record on the disk can be read. */
   findFileStart?(sequence: number): number | undefined;
   /**
-   * Optional. Deletes single records for which `isNeeded` returns false, and frees their space. Takes one file, or a few small ones, from `from` on, in short
-   * steps, and resolves with where to continue; with `undefined` when the rest is still being written, held or not synced. Readers do not see these records any
-   * more, and get no gap for them. One call at a time.
+   * Optional. Compacts the log: deletes individual records for which `isNeeded` returns false, and frees their space.
+   * Each call processes one file, or a few small ones, from `from` on, in short steps. Resolves with the position to
+   * continue from, or with `undefined` if the rest is still being written, held or not synced. Readers skip deleted
+   * records without a gap. Calls must not overlap.
    */
   clean?(from: number, isNeeded: (topic: string, sequence: number) => boolean): Promise<CleanedRecords | undefined>;
   /**
-   * Takes back the records from `from` on and begins a new life: for logs that follow a leader. Beyond `next`, it deletes all records, and the
-   * next one gets the sequence `from`: for copies that continue after a snapshot. Resolves when that survives a power failure.
-   * MUST NOT be called while `stored()` is pending.
+   * Truncates the records from `from` on and starts a new generation, for logs that follow a leader. If `from` is
+   * beyond `next`, all records are deleted and the next one gets the sequence `from`, for replicas that continue after
+   * a snapshot. Resolves when the change survives a power failure. MUST NOT be called while `stored()` is pending.
    */
   cutEnd(from: number): Promise<void>;
-  /** Optional. Looks for deleted files now; see `missingFrom`. Never rejects. */
+  /** Optional. Checks for deleted files now; see `missingFrom`. Never rejects. */
   checkFiles?(): Promise<void>;
-  /** Optional. Calls the listener each time when deleted files were found, and at once if the opening has found some. */
+  /**
+   * Optional. Calls the listener whenever deleted files are detected, and immediately if some were detected on opening.
+   */
   listenMissing?(listener: () => void): void;
   /** Stores what was appended, and ends readers. */
   close(): Promise<void>;
 }
 
-/** What `clean` did. */
+/** The result of `clean`. */
 export interface CleanedRecords {
-  /** Sequence after the last record that was looked at. */
+  /** Sequence after the last record that was examined. */
   readonly next: number;
   readonly kept: number;
   readonly removed: number;
 }
 
-/** What is appended. The topic and the headers are stored apart from the value, so that readers can choose without decoding it. */
+/**
+ * A record to append. The topic and the headers are stored separately from the value, so that readers can filter
+ * without decoding it.
+ */
 export interface LogRecord {
   /** At most 65,534 bytes of UTF-8; may be empty. */
   readonly topic: string;
-  /** In a form that the log's owner chooses; at most 65,534 bytes. */
+  /** Headers in an encoding that the log's owner chooses; at most 65,534 bytes. */
   readonly headers?: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** Says that records from a sequence on are still needed. */
+/** Prevents the deletion of the records from a sequence on. */
 export interface LogHold {
-  /** Only forwards. */
+  /** Moves the hold, which can only move forward. */
   move(from: number): void;
   release(): void;
 }
@@ -210,14 +260,15 @@ export interface LogReader {
   /** Where the next batch begins. Equal to the log's `end` when everything was read. */
   readonly position: number;
   /**
-   * Resolves with the next batches, in order, as soon as there is one; with none after `close` of reader or log. Together they have at most
-   * `maxBytes` on the disk, but one batch always comes: batches have up to 256 KiB, or one larger record. One call at a time.
+   * Resolves with the next batches, in order, as soon as there is one, or with none after the reader or the log is
+   * closed. Their total size on disk is at most `maxBytes`, but at least one batch is returned. A batch has up to 256
+   * KiB, or one larger record. Calls must not overlap.
    */
   next(maxBytes: number): Promise<readonly LogBatch[]>;
   close(): void;
 }
 
-/** Some records in a row, or the statement that they are missing. */
+/** A run of consecutive records, or a gap where records are missing. */
 export type LogBatch = RecordBatch | GapBatch;
 
 /** Records that were appended together. Read them with `RecordCursor` of protocol/log. */
@@ -236,27 +287,34 @@ export interface GapBatch {
   readonly kind: 'gap';
   readonly first: number;
   readonly next: number;
-  /** `removed`: deleted from the front before the reader came. `damaged`: the disk lost or changed them. */
+  /**
+   * `removed`: the records were deleted from the front before the reader reached them. `damaged`: the disk lost or
+   * corrupted them.
+   */
   readonly reason: 'removed' | 'damaged';
 }
 
-/** A batch that can be appended: what a reader gave, or what `RecordWriter` of protocol/log made. */
+/** A batch that can be appended: one from a reader, or one built with `RecordWriter` of protocol/log. */
 export interface NewBatch {
   /** The encoded records. They do not contain their sequence, so they can be copied to another log as they are. */
   readonly body: Uint8Array;
   /** How many records there are, at least 1. Records that were removed from the middle of a log count too. */
   readonly count: number;
-  /** When they were appended first. @defaultValue now */
+  /** When the records were first appended. @defaultValue now */
   readonly timeMs?: number;
-  /** A number for logs that several nodes write in turn (Raft, replicated streams); it never falls. @defaultValue the last one */
+  /**
+   * The leader's term, for logs that different nodes write over time (Raft, replicated streams). It never decreases. @defaultValue
+   * the last one
+   */
   readonly term?: number;
-  /** Where the records came from, when they were appended somewhere else first. */
+  /** The source of the records, if they were first appended to another log. */
   readonly origin?: BatchOrigin;
 }
 
 /**
- * The identity of copied records. It covers `first` to `next`, also where a filter left some of them out: who continues a transfer begins
- * at `next`. A batch that says only that the origin lost records has one empty record and `lost: true`.
+ * Identifies the source of copied records. The range from `first` to `next` includes records that a filter omitted, so
+ * a transfer resumes at `next`. A batch that only reports records lost at the origin has one empty record and
+ * `lost: true`.
  */
 export interface BatchOrigin {
   readonly log: string;
@@ -267,11 +325,15 @@ export interface BatchOrigin {
 }
 
 /**
- * The end of a log was incomplete when it was opened, as after a power failure. It was cut off. Records can also be missing without a trace,
- * so a program that stores a position compares it with `next` after each opening: a higher one belongs to lost records.
+ * Describes an incomplete end that was cut off when a log was opened, as after a power failure. Records can also be
+ * lost without a trace, so a program that stores a position must compare it with `next` after each opening: a higher
+ * position refers to lost records.
  */
 export interface LogLoss {
-  /** The first sequence that may have been lost. Records that were acknowledged as `synced` are lost only if the disk lied. */
+  /**
+   * The first sequence that may have been lost. Records that were acknowledged as `synced` are lost only if the disk
+   * falsely reported a sync.
+   */
   readonly from: number;
   readonly bytes: number;
 }

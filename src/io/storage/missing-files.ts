@@ -3,26 +3,35 @@ import { createSerializer } from '../../base/time/serializer.js';
 import type { Segment } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
-/** What the search needs of its log. */
+/** The operations of the log that `MissingFiles` needs. */
 export interface MissingFilesLog {
-  /** False for a file that the log has not completed or has given up. It may be absent, and has no stored record. */
+  /**
+   * Whether a segment must exist. False for one that the log has not finished creating or has abandoned, which holds no
+   * stored record.
+   */
   counts(segment: Segment): boolean;
-  /** Nothing more may be written to this file. */
+  /** Stops all further writes to a segment. */
   abandon(segment: Segment): void;
 }
 
-/** One check reads the headers of the last file and of this many others, so that its work does not grow with the log. */
+/**
+ * Number of older segments whose headers one check reads, besides the last segment. The limit keeps the cost
+ * independent of the log's size.
+ */
 const headersPerCheck = 4;
 
-/** Finds the files of a log that somebody else has deleted or replaced. The system reports no error for writes to such a file. */
+/**
+ * Detects segment files that were deleted or replaced externally. Writes to such a file succeed, so the log would not
+ * notice otherwise.
+ */
 export class MissingFiles {
-  /** Is told after each find. */
+  /** Listeners that are notified whenever missing files are detected. */
   readonly listeners: Listeners<undefined> = new Listeners();
   readonly #context: LogContext;
   readonly #log: MissingFilesLog;
   readonly #inTurn = createSerializer();
   #from: number | undefined;
-  /** Counts the headers that were read. */
+  /** Round-robin index of the next older segment whose header is read. */
   #turn = 0;
 
   constructor(context: LogContext, log: MissingFilesLog) {
@@ -35,7 +44,7 @@ export class MissingFiles {
     return this.#from;
   }
 
-  /** Turns missing files into damaged ones. Never rejects: the next check retries. */
+  /** Checks the files, and marks missing segments as corrupt. Never rejects; after an error, the next check retries. */
   check(): Promise<void> {
     const { name, shared } = this.#context;
     return this.#inTurn(() => this.#check()).catch((cause: unknown) => {
@@ -43,7 +52,7 @@ export class MissingFiles {
     });
   }
 
-  /** Resolves when no check runs. */
+  /** Resolves when all pending checks have finished. */
   ended(): Promise<void> {
     return this.#inTurn(() => Promise.resolve());
   }
@@ -51,7 +60,7 @@ export class MissingFiles {
   async #check(): Promise<void> {
     const { name, segments, shared } = this.#context;
     const counted = segments.all.filter((segment) => this.#log.counts(segment));
-    // A listing can miss a file that gets its name at that moment, so a second one confirms it.
+    // A directory listing can miss a file that is being renamed, so confirm with a second one.
     const found = new Set(await segments.findAbsent(await segments.findAbsent(counted)));
     for (const segment of this.#chooseDue(counted)) {
       if (!found.has(segment) && (await this.#isSwapped(segment))) found.add(segment);
@@ -74,7 +83,10 @@ export class MissingFiles {
     }
   }
 
-  /** A file that cannot be read must not hide the finds of the same check. */
+  /**
+   * Whether a file was replaced. A read error is only logged, so that it does not hide the other findings of this
+   * check.
+   */
   #isSwapped(segment: Segment): Promise<boolean> {
     const { name, segments, shared } = this.#context;
     return segments.isSwapped(segment).catch((cause: unknown) => {

@@ -10,38 +10,44 @@ import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
 import { draftEnding, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
 
-/** What an opening found: where the log goes on. */
+/** The state of a log as recovered from its files. */
 export interface OpenedLog {
   readonly files: SegmentFiles;
   readonly id: string | undefined;
   readonly first: number;
   readonly next: number;
-  /** A life that no record of this log has. */
+  /** A new generation, which no record of this log has. */
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
-  /** See `SegmentEnd.hasOrigins`. Not set after a closing mark, which has the time of this node. */
+  /** See `SegmentEnd.hasOrigins`. Not set if the log has a closing mark, whose time is from this node's clock. */
   readonly hasOrigins?: boolean;
   /** See `SegmentEnd.ownMs`. Set together with `hasOrigins`. */
   readonly ownMs?: number;
-  /** The file to go on in; a new one is made without. */
+  /** The segment to append to. If undefined, a new one is created. */
   readonly segment: WriterSegment | undefined;
   readonly loss: LogLoss | undefined;
-  /** Everything before this sequence is surely on the disk. What follows was written by a process that ended before it could sync it. */
+  /**
+   * All records before this sequence are known to be on disk. Later ones were written by a process that may have died
+   * before syncing them.
+   */
   readonly synced: number;
   readonly note: FirstNote;
-  /** Set if somebody else has deleted the oldest files: the first record that they had. */
+  /** If the oldest segments were deleted externally, the first sequence that they held. */
   readonly lostFrom: number | undefined;
 }
 
-/** Where and how to open a log. */
+/** The name and directory of the log to open. */
 export interface OpeningPlace extends LogFolder {
   readonly name: string;
 }
 
 type DamagePolicy = NonNullable<LogOptions['damage']>;
 
-/** Finds the end of a log. Reads only the last segment, and of a log that was at rest only its last bytes. */
+/**
+ * Recovers the state of a log from its directory. After a clean close, it reads only the header and closing mark of the
+ * last segment. Otherwise it scans the tail; see `searchEnds`.
+ */
 export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promise<OpenedLog> {
   const entries = await place.files.list(place.folder);
   const segments: SegmentFile[] = [];
@@ -58,7 +64,7 @@ export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promis
   return { ...found, note, lostFrom, first: lostFrom ?? Math.max(found.first, oldest) };
 }
 
-/** Its `first` is that of the closing mark, or 1. */
+/** The recovered state before the start marker is applied. `first` comes from the closing mark, or is 1. */
 type FoundLog = Omit<OpenedLog, 'note' | 'lostFrom'>;
 
 async function findEnds(place: OpeningPlace, files: SegmentFiles, damage: DamagePolicy): Promise<FoundLog> {
@@ -79,7 +85,8 @@ async function findEnds(place: OpeningPlace, files: SegmentFiles, damage: Damage
   const isWhole = end.lostBytes === 0 && damaged === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
   const { id, first, life } = await identify(files, end);
-  // Batches that cannot be read may have had lives of their own, and their records may have been passed on.
+  // If batches are unreadable, the generation jumps by 1000: they may have had later generations, and their records may
+  // have been forwarded.
   const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
   return { ...end, files, segment, id, first, life: isWhole ? life : life + 1000, loss };
 }
@@ -95,7 +102,7 @@ async function identify(
 ): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
   const first = end.first ?? 1;
   const life = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
-  // Any segment knows the log's id.
+  // Every segment header has the log's id.
   for (const segment of files.all.toReversed()) {
     const head = await files.head(segment);
     if (head.kind === 'good') return { id: head.header.id, first, life };
@@ -120,7 +127,10 @@ async function findClosing(place: OpeningPlace, files: SegmentFiles, last: Segme
   }
 }
 
-/** Reads the last segment, and older ones as long as they may be incomplete; all of them for a log that may not miss a record. */
+/**
+ * Scans the last segment, and older ones as long as they may be incomplete. With the policy `refuse`, it scans all
+ * segments.
+ */
 async function searchEnds(
   place: OpeningPlace,
   files: SegmentFiles,
@@ -139,7 +149,7 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
   const { first, life, bytes } = segment;
   const limit = files.limitOf(segment);
   const head = await files.head(segment);
-  // Without a header nothing can be verified, so nothing is found.
+  // Without a valid header there is no checksum seed, so no batch can be verified.
   const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
   const walk = new SegmentWalk(start, checksum);
   const search = new SegmentSearch(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
@@ -148,7 +158,8 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
   try {
     for (;;) {
       const base = walk.at;
-      // Most files are far smaller than a window. The byte behind the end shows that the file ends there.
+      // Most files are far smaller than a window. Requesting one byte past the end makes the short read signal the end
+      // of the file.
       const leftBytes = base <= bytes ? bytes - base + 1 : windowBytes;
       const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.wantedBytes);
       const window = await readWindow(file, base, lengthBytes);
