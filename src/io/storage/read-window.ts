@@ -1,8 +1,8 @@
 import type { OpenFile } from './files.js';
 
 /**
- * Reads a part of a file; the result is shorter only where the file ends. Blocks that the disk cannot read any more are zeros: the checksums
- * then find the damage, and what lies around it stays readable.
+ * Reads a range of a file. The result is shorter only at the end of the file. Unreadable blocks are returned as zeros,
+ * so the checksums detect them as corruption while the data around them stays readable.
  */
 export async function readWindow(file: OpenFile, at: number, lengthBytes: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(lengthBytes);
@@ -10,7 +10,7 @@ export async function readWindow(file: OpenFile, at: number, lengthBytes: number
   return length === lengthBytes ? bytes : bytes.subarray(0, length);
 }
 
-/** After an error, reads the part before a boundary of blocks and the part behind it, until only the broken block is left. */
+/** Reads a range. After an error, it bisects the range at block boundaries until the unreadable block is isolated. */
 async function readInto(file: OpenFile, into: Uint8Array, at: number): Promise<number> {
   const boundary = boundaryIn(at, at + into.length);
   try {
@@ -23,7 +23,7 @@ async function readInto(file: OpenFile, into: Uint8Array, at: number): Promise<n
   return length < firstBytes ? length : firstBytes + (await readInto(file, into.subarray(firstBytes), boundary));
 }
 
-/** A boundary of blocks near the middle; `undefined` inside one block. */
+/** Returns a block boundary near the middle of a range, or `undefined` if the range is inside one block. */
 function boundaryIn(start: number, end: number): number | undefined {
   const next = (Math.floor(start / blockBytes) + 1) * blockBytes;
   if (next >= end) return undefined;
@@ -32,7 +32,7 @@ function boundaryIn(start: number, end: number): number | undefined {
 
 async function zeroBlock(file: OpenFile, into: Uint8Array, at: number, cause: unknown): Promise<number> {
   const left = (await file.size()) - at;
-  // Not a block that cannot be read: the file itself cannot.
+  // The read failed beyond the end of the file, so the cause is not a bad block.
   if (left <= 0) throw cause;
   into.fill(0);
   return Math.min(into.length, left);

@@ -6,22 +6,35 @@ import type { LogGrace, LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
-/** The shortest time for which a file takes records, however small `ageMs` is. */
+/** Minimum age at which a segment is rolled, however small `ageMs` is. */
 const fileMsMin = 5000;
-/** A log with this many files ends none for its age, because small files would pile up behind a hold. */
+/** Segment count from which a log no longer rolls by age, because small files would pile up behind a hold. */
 const agedFilesMax = 32;
-/** The same during a grace period, whose hidden files must not keep later records from expiring. */
+/**
+ * Replaces `agedFilesMax` while records are hidden by a grace period, whose files must not prevent later records from
+ * expiring.
+ */
 const graceFilesMax = 1024;
 
-/** Decides which records of one log are kept: what holds need, and what retention allows. */
+/**
+ * Applies retention limits and holds to one log: it advances the first readable sequence, and deletes the segments
+ * before it.
+ *
+ * Invariant: `keptFrom` is at most `first`. They differ only during a grace period, when the records between them are
+ * hidden but still on disk.
+ */
 export class RetentionManager {
   readonly #log: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;
   readonly #writer: Pick<LogWriter, 'storedNext'>;
+  /** True if deleting a segment is deferred until the last segment is durable. */
   #isRemovalWaiting = false;
   #holds: Set<Hold> | undefined;
-  /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
+  /**
+   * Time of the newest record in each segment that was rolled by age. The next segment's creation time is a poor
+   * substitute, because it may be much later.
+   */
   #endedMs: WeakMap<Segment, number> | undefined;
   #first: number;
   #keptFrom: number;
@@ -43,7 +56,10 @@ export class RetentionManager {
     return this.#first;
   }
 
-  /** Where the next opening begins. It lies before `first` only during a grace period. */
+  /**
+   * Oldest retained sequence, at which the log begins when it is reopened. It is below `first` only during a grace
+   * period.
+   */
   get keptFrom(): number {
     return this.#keptFrom;
   }
@@ -58,7 +74,7 @@ export class RetentionManager {
     return this.#isFull;
   }
 
-  /** True if a file has only waited for the last one, which is safe now. */
+  /** True if a deferred deletion can now proceed, because the last segment is durable. */
   get isRemovalDue(): boolean {
     return this.#isRemovalWaiting && this.#isLastFileSafe();
   }
@@ -70,14 +86,14 @@ export class RetentionManager {
     return hold;
   }
 
-  /** Gives up what comes before this sequence and nobody holds. */
+  /** Discards the records before this sequence, except those that a hold needs. */
   trim(before: number): void {
     const grace = this.#log.options.findGrace?.();
     const deletes = grace === undefined || (grace.allowsTrim && this.#keptFrom === this.#first);
     this.#moveTo(Math.min(before, this.heldFrom), deletes ? Infinity : this.#keptFrom);
   }
 
-  /** The log's end was cut: it ends before `next`, or begins there when it jumped ahead. */
+  /** Adjusts to a truncation. The log now ends before `next` or, if `isAhead`, has jumped ahead and begins there. */
   restart(next: number, isAhead: boolean): void {
     if (isAhead) this.#moveTo(next);
     else this.#first = Math.min(this.#first, next);
@@ -85,15 +101,15 @@ export class RetentionManager {
   }
 
   /**
-   * Files are deleted whole, so the records of one file may span only an eighth of `ageMs`. If this returns true, later records MUST go to a new
-   * file. `newestMs` is the time of the newest record.
+   * Decides whether to roll the last segment by age. Only whole files are deleted, so one may span only an eighth of
+   * `ageMs`. If this returns true, later records MUST go to a new file. `newestMs` is the time of the newest record.
    */
   endsOldFile(next: number, newestMs: number): boolean {
     const { ageMs } = this.#retention;
     const last = this.#files.all.at(-1);
     if (ageMs === undefined || last === undefined || last.first >= next) return false;
     if (this.#files.all.length >= (this.#keptFrom < this.#first ? graceFilesMax : agedFilesMax)) return false;
-    // A file is at least as old as its newest record. That time is used until its header is read.
+    // Until the header has been read, use the newest record's time: the file is at least that old.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
     const hasGoneBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
     if (!hasGoneBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
@@ -101,7 +117,10 @@ export class RetentionManager {
     return true;
   }
 
-  /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. `newestMs` is 0 if it is unknown. */
+  /**
+   * Applies the limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the log allows
+   * that. `newestMs` is the time of the newest record, or 0 if unknown.
+   */
   retain(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
@@ -117,9 +136,9 @@ export class RetentionManager {
     this.#grace = grace;
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#keptFrom });
     let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
-    // A hold may lie before the first record.
+    // Clamp, because a hold may point before the first record.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
-    // One file at a time: the next look at the disk says whether more has to go.
+    // Drop one segment at a time. The next poll of the disk shows whether more must go.
     const second = segments[1]?.first ?? from;
     if (isSpaceShort && second > from && this.#mayDrop(second)) from = second;
     if (from > neededFrom) this.#reportDropped(neededFrom, from);
@@ -128,7 +147,7 @@ export class RetentionManager {
       this.#files.bytes >= (limits.bytesMax ?? Number.POSITIVE_INFINITY) && limits.whenFull !== 'drop-oldest';
   }
 
-  /** The first sequence that a hold needs; infinity without one. */
+  /** The lowest sequence that a hold needs, or `Infinity` if there is no hold. */
   get heldFrom(): number {
     let from = Number.POSITIVE_INFINITY;
     for (const hold of this.#holds ?? []) from = Math.min(from, hold.from);
@@ -144,19 +163,26 @@ export class RetentionManager {
     this.#first = Math.max(this.#first, first);
     this.#keptFrom = Math.min(this.#first, graceFrom);
     const lastFirst = this.#files.all.at(-1)?.first ?? Number.POSITIVE_INFINITY;
-    // Without a file that survives a crash, the log would begin again at 1 and with another id.
+    // Retain the previous segment until the last one is durable. If no file survived a crash, the log would restart at
+    // 1 with a new id.
     this.#isRemovalWaiting = this.#keptFrom >= lastFirst && !this.#isLastFileSafe();
     this.#files.removeBefore(this.#isRemovalWaiting ? lastFirst - 1 : this.#keptFrom);
   }
 
-  /** With an age limit, even a slow log often has all its records in a new file. So that file needs a sync, whatever the durability. */
+  /**
+   * Whether the last segment is durable enough to be the only one. With an age limit, even a slow log often has all its
+   * records in a new file, so that file must be synced regardless of the log's durability.
+   */
   #isLastFileSafe(): boolean {
     const last = this.#files.all.at(-1);
     if (last?.lacksSync !== true) return true;
     return this.#retention.ageMs === undefined && last.first < this.#writer.storedNext;
   }
 
-  /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */
+  /**
+   * Describes a segment for `retainedFrom`. Its newest record is no newer than the next segment's creation time. For
+   * the last segment, it is the log's newest record (`logMs`).
+   */
   #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
     const { first, bytes } = segment;
     const lastMs = logMs > 0 ? logMs : undefined;
@@ -164,11 +190,14 @@ export class RetentionManager {
     return { first, bytes, newestMs: storedMs };
   }
 
-  /** The header is read when it is needed first. */
+  /**
+   * Returns the creation time of a segment, if its header is cached. Otherwise starts reading the header for a later
+   * call.
+   */
   #findCreatedMs(segment: Segment): number | undefined {
     const { head } = segment;
     if (head === undefined && this.#retention.ageMs !== undefined) {
-      // Known at the next look; a header that cannot be read is found by readers.
+      // Ignore errors: readers will report an unreadable header.
       void this.#files.head(segment).catch(() => undefined);
     }
     return head?.kind === 'good' ? head.header.createdMs : undefined;

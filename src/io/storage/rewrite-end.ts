@@ -5,22 +5,21 @@ import type { LogBatch, RecordBatch } from './log.js';
 import { SegmentLogReader } from './log-reader.js';
 import type { OpenedLog } from './open-log.js';
 
-/** What the rewriting needs beside the log. */
 export interface RewriteParts {
   readonly id: string;
-  /** The first record to write again. The new file begins there, also without any. */
+  /** First sequence to rewrite. The new segment starts there, even if there are no records. */
   readonly from: number;
   readonly checksum: Checksum;
-  /** Runs a sync when there is a place for it. */
+  /** Runs a sync as soon as the sync gate admits it. */
   readonly sync: (work: () => Promise<void>) => Promise<void>;
 }
 
 /**
- * Writes the end of a log once more, to a new file, and syncs that.
+ * Copies the tail of a log to a new segment, and syncs it.
  *
- * These records were written by a process that ended before it could say that they are synced. They can be read, but perhaps only from the
- * system's memory: if a sync had failed, another one would report success and do nothing. They keep their lives, because they may have been
- * passed on.
+ * The process that wrote these records died before it recorded them as synced. They are readable, but perhaps only from
+ * the page cache. Syncing the old file is not enough: if an earlier sync had failed, another one would report success
+ * and do nothing. The records keep their generations, because they may already have been forwarded.
  */
 export async function rewriteEnd(opened: OpenedLog, parts: RewriteParts): Promise<OpenedLog> {
   const { files, next, timeMs, life } = opened;
@@ -48,7 +47,7 @@ async function readEnd({ files, next }: OpenedLog, { from, checksum }: RewritePa
   const batches: LogBatch[] = [];
   while (reader.position < next) batches.push(...(await reader.next(readBytes)));
   reader.close();
-  // A gap stays one: the next batch says where it begins.
+  // Gaps need not be written, because each batch records its first sequence.
   return batches.filter((batch) => batch.kind === 'records');
 }
 

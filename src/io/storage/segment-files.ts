@@ -12,26 +12,31 @@ import { readWindow } from './read-window.js';
 /** A segment of an open log. */
 export interface Segment extends SegmentFile {
   bytes: number;
-  /** What its header says; read when it is needed first. */
+  /** The parsed header, read on first use. */
   head: SegmentHeaderRead | undefined;
-  /** Where some of its records begin; built while they are read. */
+  /** Sparse index from sequences to file offsets, built while the segment is read. */
   index: SeekIndex | undefined;
-  /** Set when its file was replaced by one with fewer records: where it ended. Readers that have the old file go on with it. */
+  /**
+   * The end sequence of the segment, set when compaction replaces its file. Readers that have the old file open
+   * continue with it.
+   */
   endedAt: number | undefined;
-  /** True while its file has the name of a draft. */
+  /** True while the file has its temporary name. */
   isDraft: boolean;
-  /** The seed of the header that this process has written or read. A file with another one is not this segment. */
+  /**
+   * Checksum seed from the header that this process wrote or read. A file with a different seed is not this segment.
+   */
   seed: number | undefined;
-  /** Somebody else has deleted or replaced its file. */
+  /** True if the file was deleted or replaced externally. */
   isMissing: boolean;
-  /** True until the first sync of a new file. A power failure can take its name and its header. */
+  /** True until the first sync of a new file. Until then, a power failure can lose its directory entry and header. */
   lacksSync: boolean;
 }
 
-/** What follows the name of a file that is not complete. */
+/** Suffix of a draft: a temporary file that is renamed once it is complete. */
 export const draftEnding = '.new';
 
-/** Where a log is, and what its files are read with. */
+/** The directory of a log, and the means to access it. */
 export interface LogFolder {
   readonly folder: string;
   readonly files: Files;
@@ -39,21 +44,38 @@ export interface LogFolder {
   readonly checksum: Checksum;
 }
 
-/** The files of one log: which there are, and the open one that is written. */
+/**
+ * Manages the segment files of one log: their list, the handles that are open for writing, and their creation,
+ * replacement and deletion. The log's writer, readers, cleaner and retention share it.
+ *
+ * Invariants:
+ * - `#segments` is sorted by `first`. Each segment ends where the next begins, even if its file holds later records.
+ * - A file that supersedes existing records is written as a draft, and is renamed only after it is synced. The
+ *   superseded files are deleted after that, so a crash leaves either the old or the new state.
+ * - Deletions run one at a time, oldest first, each followed by a directory sync. A power failure therefore leaves no
+ *   hole in the log.
+ * - The start marker, if there is one, is advanced before retention deletes a file.
+ */
 export class SegmentFiles {
   readonly folder: string;
-  /** Is awaited when a file cannot be opened because it is not there. It may put a stand-in. */
+  /** Awaited when the file of a segment turns out to be missing. It may create a placeholder; see `putStandIns`. */
   onAbsent: (() => Promise<void>) | undefined;
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #checksum: Checksum;
   #segments: Segment[];
-  /** Files whose records are replaced by a later life, until that one is safe. */
+  /** Files that a later generation has superseded. They are deleted once its segment is durable. */
   #replaced: readonly SegmentFile[];
+  /** Handles that are open for writing, by segment name. */
   #writable: Map<string, Promise<OpenFile>> | undefined;
+  /** Cache of the latest writes to the last segment. */
   #recent: { readonly segment: Segment; readonly bytes: RecentBytes } | undefined;
+  /** Tail of the chain that serializes deletions, replacements and moves of the start marker. */
   #removing: Promise<void> = Promise.resolve();
-  /** Whether the name of the log's folder survives a power failure: the process that made it may not have come to that. */
+  /**
+   * Whether the log directory's own entry is known to be durable. It starts as false, because the process that created
+   * it may have died before syncing it.
+   */
   #isFolderSafe = false;
   #note: FirstNote | undefined;
 
@@ -79,13 +101,15 @@ export class SegmentFiles {
     return this.#segments.findLast(({ first }) => first <= sequence);
   }
 
-  /** The sequence after the last one of a segment: the next one begins there. */
+  /** The exclusive end sequence of a segment, which is where the next one begins. `Infinity` for the last segment. */
   limitOf(segment: Segment): number {
     if (segment.endedAt !== undefined) return segment.endedAt;
     return this.#segments.find(({ first }) => first > segment.first)?.first ?? Number.POSITIVE_INFINITY;
   }
 
-  /** About how many bytes the records from a sequence to `next` take: of a file that has earlier ones too, a share. */
+  /**
+   * Estimates the size of the records from `sequence` to `next`. A partly covered segment is counted proportionally.
+   */
   bytesFrom(sequence: number, next: number): number {
     let sum = 0;
     for (const segment of this.#segments) {
@@ -96,7 +120,7 @@ export class SegmentFiles {
     return Math.ceil(sum);
   }
 
-  /** A new file takes over from its first sequence on. */
+  /** Registers a new segment, which supersedes all records from its first sequence on. */
   add(file: SegmentFile, seed: number, lacksSync = false): void {
     const replaced = this.#segments.filter(({ first }) => first >= file.first);
     this.#replaced = [...this.#replaced, ...replaced];
@@ -104,23 +128,29 @@ export class SegmentFiles {
     this.#segments.push({ ...toSegment(file), seed, lacksSync });
   }
 
-  /** See `Segment.lacksSync`. */
+  /** Records that a new segment has been synced; see `Segment.lacksSync`. */
   noteSynced(name: string): void {
     const segment = this.#segments.findLast((one) => one.name === name);
     if (segment !== undefined) segment.lacksSync = false;
   }
 
-  /** Keeps the note from now on. `lostFrom`: the files before the oldest one are missing, and began there. */
+  /**
+   * Starts maintaining the start marker. If `lostFrom` is set, the segments from that sequence up to the oldest file
+   * are missing.
+   */
   useNote(note: FirstNote, lostFrom: number | undefined): void {
     if (lostFrom !== undefined) {
-      // Every real file has a later life.
+      // Stand in for them with generation 0, which no real file has.
       this.#segments.unshift(toSegment({ name: segmentName(lostFrom, 0), first: lostFrom, life: 0, bytes: 0 }));
     }
     this.#note = note;
     this.#moveNote();
   }
 
-  /** The loss of the only file shows without a note, so most logs need none. */
+  /**
+   * Moves the start marker to the oldest segment. The loss of a log's only file is evident without a marker, so most
+   * logs need none.
+   */
   #moveNote(): void {
     const note = this.#note;
     if (note === undefined) return;
@@ -129,13 +159,13 @@ export class SegmentFiles {
     this.#removing = this.#removing.then(() => (hasMany || note.first !== undefined ? note.move(first) : undefined));
   }
 
-  /** A file grew. */
+  /** Records the new size of a segment after a write. */
   grow(name: string, bytes: number): void {
     const segment = this.#segments.findLast((one) => one.name === name);
     if (segment !== undefined) segment.bytes = Math.max(segment.bytes, bytes);
   }
 
-  /** Keeps what was just written to a file in memory, for `findRecent`. */
+  /** Caches the bytes that were just written to the last segment, for `findRecent`. */
   keepRecent(name: string, at: number, parts: readonly Uint8Array[]): void {
     const segment = this.#segments.at(-1);
     if (segment?.name !== name) return;
@@ -143,7 +173,7 @@ export class SegmentFiles {
     this.#recent.bytes.add(at, parts);
   }
 
-  /** A part of a file, if it is still in memory. */
+  /** Returns a range of a segment file, if it is cached. */
   findRecent(segment: Segment, at: number, lengthBytes: number): Uint8Array | undefined {
     return this.#recent?.segment === segment ? this.#recent.bytes.find(at, lengthBytes) : undefined;
   }
@@ -153,8 +183,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Makes a new file. One that takes over from older files before their end is a draft until `publish`: if the process or the power fails before it is complete,
-   * the older files are as they were.
+   * Creates a segment file and opens it for writing. A file that supersedes existing records must be a draft until
+   * `publish`, so that a crash before it is complete leaves the older files in effect.
    */
   create(name: string, isDraft: boolean): Promise<OpenFile> {
     const created = this.#create(isDraft ? `${name}${draftEnding}` : name);
@@ -172,7 +202,7 @@ export class SegmentFiles {
     }
   }
 
-  /** Those of these segments that still belong to the log, and whose files are not in the folder or have become shorter. */
+  /** Returns the given segments that still belong to the log, but whose files are missing or have shrunk. */
   async findAbsent(segments: readonly Segment[]): Promise<readonly Segment[]> {
     if (segments.length === 0) return segments;
     const least = segments.map(({ bytes, isMissing, isDraft }) => (isMissing || isDraft ? 0 : bytes));
@@ -181,10 +211,13 @@ export class SegmentFiles {
     return segments.filter((one, at) => sizeOf(one.name) < (least[at] ?? 0) && this.has(one));
   }
 
-  /** True if another file has got the name of a segment: it has another header, or it is not the one that is open for writing. */
+  /**
+   * Whether a different file now has the segment's name: it has another header, or it is not the file that is open for
+   * writing.
+   */
   async isSwapped(segment: Segment): Promise<boolean> {
     if (segment.isMissing || segment.isDraft) return false;
-    // A draft has no name yet, and `findAbsent` finds a deleted file.
+    // A missing file is not a swap: either a draft has not been renamed yet, or `findAbsent` reports the deletion.
     const file = await this.#files.open(`${this.folder}/${segment.name}`, 'read').catch((error: unknown) => {
       if (!isAbsent(error)) throw error;
     });
@@ -194,7 +227,7 @@ export class SegmentFiles {
       const seed = head.kind === 'good' ? head.seed : undefined;
       segment.seed ??= seed;
       if (segment.seed !== seed) return this.has(segment);
-      // Some file systems call every file removed, or cannot say it. Those say the same of both.
+      // Compare both handles, because some file systems report every file as removed, or cannot report it at all.
       const [written, named] = await Promise.allSettled([this.#isBeingLost(segment.name), file.isRemoved()]);
       const isLost = written.status === 'fulfilled' && written.value;
       return isLost && named.status === 'fulfilled' && !named.value && this.has(segment);
@@ -203,20 +236,20 @@ export class SegmentFiles {
     }
   }
 
-  /** True if the file is open for writing, and seems to have no name. */
+  /** Whether the file is open for writing and appears to have been unlinked. */
   async #isBeingLost(name: string): Promise<boolean> {
     return (await (await this.#writable?.get(name))?.isRemoved()) === true;
   }
 
-  /** The folder may be gone too. */
+  /** Marks a segment as missing. The directory may be gone too, so the next `create` recreates it. */
   noteMissing(segment: Segment): void {
     Object.assign(segment, { isMissing: true, head: undefined, index: undefined });
     this.#isFolderSafe = false;
   }
 
   /**
-   * Gives the name of each deleted file to one that cannot be read. So its records count as damaged, also after a restart. Without it, the oldest
-   * records would seem to be deleted by retention.
+   * Creates an unreadable placeholder file for each deleted segment, so that its records count as corrupt even after a
+   * restart. Otherwise, lost oldest records would appear to have been deleted by retention.
    */
   async putStandIns(segments: readonly Segment[]): Promise<void> {
     const present = new Set((await this.#files.list(this.folder)).map(({ name }) => name));
@@ -236,20 +269,23 @@ export class SegmentFiles {
     if (!this.has(segment)) this.#remove(segment.name);
   }
 
-  /** True if a file that is open for writing seems to be deleted. */
+  /** Whether any file that is open for writing appears to have been deleted. */
   async hasRemovedFile(): Promise<boolean> {
-    // A file that cannot be opened or is being closed is not written to.
+    // Ignore errors: a file that failed to open or is being closed is not being written.
     const names = [...(this.#writable?.keys() ?? [])];
     const results = await Promise.allSettled(names.map((name) => this.#isBeingLost(name)));
     return results.some((result) => result.status === 'fulfilled' && result.value);
   }
 
-  /** Gives a draft its name. Its content must be synced. */
+  /** Renames a draft to its final name. Its content must already be synced. */
   publish(name: string): Promise<void> {
     return this.#files.rename(`${this.folder}/${name}${draftEnding}`, `${this.folder}/${name}`);
   }
 
-  /** The file for writing; it stays open until `close`, because a file that is opened later may not hear of a failed write. */
+  /**
+   * Returns the write handle of a segment. It stays open until `close`, because a handle that is opened later may not
+   * report an earlier failed write.
+   */
   writable(name: string): Promise<OpenFile> {
     const known = this.#writable?.get(name);
     if (known !== undefined) return known;
@@ -262,16 +298,16 @@ export class SegmentFiles {
     return this.#writable?.has(name) === true;
   }
 
-  /** Frees the memory that quick seeking needs; it is built again while reading. */
+  /** Frees the seek indexes. They are rebuilt during later reads. */
   forgetIndexes(): void {
     for (const segment of this.#segments) segment.index = undefined;
   }
 
-  /** Closes a file that is not written any more. */
+  /** Closes the write handle of a segment. */
   async close(name: string): Promise<void> {
     const opened = this.#writable?.get(name);
     this.#writable?.delete(name);
-    // A file that could not be opened was reported when it was to be written.
+    // A failure to open the file was already reported to the writer.
     const file = await opened?.catch(() => undefined);
     await file?.close();
   }
@@ -281,7 +317,7 @@ export class SegmentFiles {
     await this.#removing;
   }
 
-  /** Makes the names of new files survive a power failure. */
+  /** Makes the directory entries of new files durable. */
   async syncNames(): Promise<void> {
     await this.#files.syncFolder(this.folder);
     if (this.#isFolderSafe) return;
@@ -289,7 +325,7 @@ export class SegmentFiles {
     this.#isFolderSafe = true;
   }
 
-  /** Deletes files whose records were replaced. Only once what replaced them is safe. */
+  /** Deletes superseded files. Call it only once the segment that supersedes them is durable. */
   removeReplaced(): void {
     const replaced = this.#replaced;
     this.#replaced = [];
@@ -297,7 +333,7 @@ export class SegmentFiles {
     this.#moveNote();
   }
 
-  /** Deletes a draft that will never get its name, as soon as it is closed. */
+  /** Deletes an abandoned draft after `closed` has resolved. */
   removeDraft(name: string, closed: Promise<void>): void {
     this.#removing = this.#removing.then(() => this.#removeAfter(closed, `${name}${draftEnding}`));
   }
@@ -312,7 +348,7 @@ export class SegmentFiles {
     for (const name of names) this.#remove(name);
   }
 
-  /** Reads the header of a segment, once. */
+  /** Reads and caches the header of a segment. A header with an unexpected seed counts as corrupt. */
   async head(segment: Segment): Promise<SegmentHeaderRead> {
     if (segment.head !== undefined) return segment.head;
     const file = await this.openForReading(segment);
@@ -332,7 +368,7 @@ export class SegmentFiles {
       try {
         return await this.#files.open(`${path}${draftEnding}`, 'read');
       } catch (error) {
-        // Otherwise it got its name meanwhile.
+        // If the draft is absent, it has been renamed meanwhile.
         if (!isAbsent(error)) throw error;
       }
     }
@@ -343,17 +379,17 @@ export class SegmentFiles {
     }
     await this.onAbsent?.();
     return this.#files.open(path, 'read').catch((cause: unknown) => {
-      // For the caller, `not-found` would mean that there is no such stream.
+      // Do not pass on `not-found`, which callers would take to mean that the stream does not exist.
       throw isAbsent(cause) ? new ClusterError('disk-failed', `the file ${path} is missing`, { cause }) : cause;
     });
   }
 
-  /** False when the segment was deleted or replaced. */
+  /** Whether the segment still belongs to the log, and was not deleted or replaced. */
   has(segment: Segment): boolean {
     return this.#segments.includes(segment);
   }
 
-  /** Makes a file that will replace segments. */
+  /** Creates the draft for `replace`. */
   async createReplacement(name: string): Promise<OpenFile> {
     const path = `${this.folder}/${name}${draftEnding}`;
     await this.#files.remove(path);
@@ -365,8 +401,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Lets a new file take the place of segments in a row. It has the name of the first one and is synced. Returns false, and changes nothing, if one of them is
-   * gone. Readers that have an old file open go on with it.
+   * Replaces consecutive segments with a compacted draft, which must be synced and named after the first of them.
+   * Returns false, and changes nothing, if one of them is gone. Readers that have an old file open continue with it.
    */
   async replace(old: readonly Segment[], bytes: number): Promise<boolean> {
     const replacing = this.#removing.then(() => this.#replace(old, bytes));
@@ -382,7 +418,8 @@ export class SegmentFiles {
     if (first === undefined || !old.every((segment) => this.has(segment))) return false;
     const segment: Segment = { ...toSegment({ ...first, bytes }), isDraft: true };
     for (const one of old) one.endedAt = this.limitOf(one);
-    // Before the file gets its name, so that a reader that opens it then knows that it is another one.
+    // Update the list before the rename, so that a reader that opens the file afterwards sees that its segment was
+    // replaced.
     this.#segments.splice(this.#segments.indexOf(first), old.length, segment);
     try {
       await this.publish(first.name);
@@ -392,13 +429,16 @@ export class SegmentFiles {
       throw error;
     }
     segment.isDraft = false;
-    // The others go only when the new file surely has its name.
+    // Delete the other files only once the rename is durable.
     await this.#files.syncFolder(this.folder);
     for (const { name } of old.slice(1)) this.#remove(name);
     return true;
   }
 
-  /** One after the other, oldest first: a power failure in between must not leave a hole in the row. */
+  /**
+   * Queues a deletion. Files are deleted one at a time, oldest first, so that a power failure cannot leave a hole in
+   * the log.
+   */
   #remove(name: string): void {
     this.#removing = this.#removeAfter(this.#removing, name);
   }
@@ -409,13 +449,13 @@ export class SegmentFiles {
       await this.#files.remove(`${this.folder}/${name}`);
       await this.#files.syncFolder(this.folder);
     } catch (cause) {
-      // It takes space and does no other harm.
+      // A leftover file only wastes space.
       this.#logger.error('a file of a log cannot be deleted', { folder: this.folder, name, cause });
     }
   }
 }
 
-/** What a folder holds, see `arrangeSegments`. */
+/** The segment files in a log's directory; see `arrangeSegments`. */
 export interface FoundSegments {
   readonly segments: readonly SegmentFile[];
   readonly replaced: readonly SegmentFile[];
@@ -427,12 +467,12 @@ function toSegment(file: SegmentFile): Segment {
   return { name, first, life, bytes, ...unknown, isDraft: false, isMissing: false, lacksSync: false };
 }
 
-/** True for the error about a file or folder that does not exist. */
+/** Whether an error means that a file or directory does not exist. */
 export function isAbsent(error: unknown): boolean {
   return readField(error, 'code') === 'not-found';
 }
 
-/** Returns the segment's index, made if needed. */
+/** Returns the segment's seek index, creating it if needed. */
 export function indexOf(segment: Segment): SeekIndex {
   segment.index ??= new SeekIndex();
   return segment.index;

@@ -29,7 +29,18 @@ import type { SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 import { WriteTick } from './write-tick.js';
 
-/** A log on files, see `Log`. Decisions are the writer's; this class joins it with the disk, with readers and with those who wait. */
+/**
+ * Implements `Log` on segment files. `LogStore` creates it after recovery, and periodically calls `retain`, `rest` and
+ * `retry`.
+ *
+ * This class is the driver of `LogWriter`, which decides what to write and sync. It connects the writer to the disk
+ * (`LogDisk`), to retention, to readers, and to the callers that wait in `stored` or `ready`. Appends are written
+ * together at the end of the event loop turn or, with the timing `tick`, on a timer.
+ *
+ * The log is open until `close` is called. From then on appends and new readers are refused, while the remaining
+ * records are synced and the closing mark is written. Readers see only records before `end`, which are stored with the
+ * log's durability. Helpers are created lazily, so that an idle log uses little memory.
+ */
 export class SegmentLog implements Log, ReadableLog {
   readonly id: string;
   readonly loss: LogLoss | undefined;
@@ -41,13 +52,18 @@ export class SegmentLog implements Log, ReadableLog {
   readonly #waiters: LogWaiters;
   readonly #onClosed: () => void;
   #readers: Set<SegmentLogReader> | undefined;
+  /** Readers that wait for `end` to advance. */
   #moreWaits: (() => void)[] = [];
+  /** Callers of `ready` that wait for the overload to end. */
   #readyWaits: (() => void)[] = [];
   #isTurnPlanned = false;
+  /** Wall-clock time of the current turn. Valid while `#isTurnPlanned`. */
   #turnMs = 0;
   #tick: WriteTick | undefined;
   #cancelSync: CancelTimer | undefined;
+  /** Number of segments when `#advance` last applied retention. */
   #segmentCount = 0;
+  /** True if a write was scheduled since the last `rest`. */
   #wasUsed = false;
   #restCount = 0;
   #closing: Promise<void> | undefined;
@@ -66,7 +82,8 @@ export class SegmentLog implements Log, ReadableLog {
     this.#waiters = new LogWaiters(this.#writer, durability);
     this.#retention = new RetentionManager(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
-    // A new record would keep the old ones of its file for another `ageMs`. Nothing is deleted yet, because holds come after the opening.
+    // Roll an old last segment, or a new record would retain its old records for another `ageMs`. Delete nothing yet,
+    // because holds are created after opening.
     if (this.#retention.endsOldFile(next, timeMs)) this.endFile();
   }
 
@@ -99,7 +116,7 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#usedDisk;
   }
 
-  /** Only a log that is written needs it. */
+  /** Called lazily, because only a log that is written needs a `LogDisk`. */
   #createDisk(): LogDisk {
     return new LogDisk(this.#log, {
       hasReaders: () => this.#readers !== undefined,
@@ -163,7 +180,10 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.append(record, this.#begin(timing), this.#disk);
   }
 
-  /** Like `append`, but also on a disk that is nearly full: for records that lead to more space, or that were accepted before. */
+  /**
+   * Like `append`, but also accepted when the disk is nearly full. For records that will free space, or that were
+   * already accepted.
+   */
   appendToReserve(record: LogRecord, timing: WriteTiming = 'turn'): number {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     return this.#writer.append(record, this.#begin(timing), this.#disk);
@@ -206,7 +226,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   #addReader(reader: SegmentLogReader): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    // It may read only up to now, and must not wait for the tick to get there.
+    // Write held records now. The reader may want only the records up to now, and must not wait for the tick.
     if (this.#writer.isHolding) this.#beginTurn();
     (this.#readers ??= new Set()).add(reader);
     return reader;
@@ -245,7 +265,7 @@ export class SegmentLog implements Log, ReadableLog {
     this.retain(false);
   }
 
-  /** Later records go to a new file, so that `trim` can delete all present files. */
+  /** Starts a new file for later records, so that `trim` can delete all current files. */
   endFile(): void {
     this.#writer.endSegment();
   }
@@ -285,20 +305,27 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#closing;
   }
 
-  /** Applies the limits, see `RetentionManager.retain`. Called when the log grew by a file, and by the store from time to time. */
+  /**
+   * Applies the retention limits; see `RetentionManager.retain`. Called when the number of segments changes, and
+   * periodically by the store.
+   */
   retain(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
     if (this.#retention.endsOldFile(this.end, timeMs)) this.endFile();
     this.#retention.retain(this.end, isSpaceShort, timeMs);
   }
 
-  /** Frees what a log without traffic does not need. Called by the store from time to time. */
+  /**
+   * Periodic maintenance, called by the store. A log that was idle since the last call is synced, gets its closing
+   * mark, and releases its caches and file handle.
+   */
   async rest(): Promise<void> {
     const { segment, isIdle, syncedNext, next } = this.#writer;
     const wasUsed = this.#wasUsed;
     this.#wasUsed = false;
     this.#restCount += 1;
-    // A log that promises no sync gets one from time to time, so that it need not be searched far after a power failure.
+    // Sync an active log occasionally even if its durability does not require it, to shorten the recovery scan after a
+    // power failure.
     if (wasUsed && this.#restCount % syncEveryRests === 0 && syncedNext < next) this.#writer.requestSync(this.#disk);
     if (!wasUsed) this.files.forgetRecent();
     if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
@@ -311,12 +338,12 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
 
-  /** The disk has space, and may work again. */
+  /** Accepts appends again after a disk error. The store calls it while the disk is not full. */
   retry(): void {
     this.#writer.retry();
   }
 
-  /** Resolves when `end` grew, or the log was closed. */
+  /** Resolves when `end` has advanced or the log has been closed. */
   more(): Promise<void> {
     return new Promise((resolve) => this.#moreWaits.push(resolve));
   }
@@ -324,7 +351,7 @@ export class SegmentLog implements Log, ReadableLog {
   forget(reader: SegmentLogReader): void {
     this.#readers?.delete(reader);
     if (this.#readers?.size === 0) this.#readers = undefined;
-    // It may wait for more.
+    // The closed reader may be waiting in `more`.
     this.#wakeReaders();
   }
 
@@ -337,13 +364,13 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#retention.isFull) throw new ClusterError('disk-full', `log ${this.name} has reached its limit of bytes`);
   }
 
-  /** Plans the write of a record that comes now, and returns its time. */
+  /** Schedules the write of a record that is being appended, and returns its timestamp. */
   #begin(timing: WriteTiming): number {
     const writer = this.#writer;
     if (timing === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
     const { clock } = this.#log.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).takes()) return this.#beginTurn();
-    // Those who wait already must not share a promise with this record.
+    // Existing waiters must not share a promise with this held record.
     if (!writer.isHolding) this.#waiters.endTurn();
     this.#wasUsed = true;
     writer.hold();
@@ -354,7 +381,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#writer.isHolding && !this.#isTurnPlanned) this.#endTurn();
   };
 
-  /** Returns the wall's time, read once in each turn. What came in the turn is written at its end. */
+  /** Schedules a write for the end of this turn. Returns the wall-clock time, which is read once per turn. */
   #beginTurn(): number {
     if (this.#isTurnPlanned) return this.#turnMs;
     this.#isTurnPlanned = true;
@@ -413,14 +440,17 @@ export class SegmentLog implements Log, ReadableLog {
     return { id: this.id, first: this.#retention.keptFrom, next, life, term, timeMs, segment };
   }
 
-  /** If the last file was deleted, a new one tells the next opening where the log ends. Otherwise it would give out the lost sequences again. */
+  /**
+   * If the last segment was deleted externally, creates a new one that records where the log ends. Otherwise the next
+   * open would reuse the lost sequences.
+   */
   async #keepEnd(): Promise<void> {
     const { name, options, shared } = this.#log;
     if (this.files.all.at(-1)?.isMissing !== true || options.damage !== 'skip') return;
     try {
       this.#writer.restart(await cutLog(this.#resting(), this.next, this.#log));
     } catch (cause) {
-      // The next opening reports a lost end.
+      // The next open will report the end as lost.
       shared.logger.error('the end of a log whose last file was deleted could not be noted', { log: name, cause });
     }
   }
@@ -431,7 +461,7 @@ export class SegmentLog implements Log, ReadableLog {
     this.#endTurn();
     const { next, syncedNext } = this.#writer;
     try {
-      // It ends at its next step. Its caller hears of an error.
+      // A running compaction stops at its next step, and reports errors to its own caller.
       await this.#cleaning?.catch(() => undefined);
       if (syncedNext < next) {
         const stored = this.#waiters.wait('synced');
@@ -458,8 +488,8 @@ function toError(fault: DiskFault, cause: unknown): ClusterError {
   return new ClusterError(fault, 'records could not be stored', { cause });
 }
 
-/** A minute, see `LogStore`. */
+/** Number of `rest` calls between syncs of an active log: one minute at the maintenance interval of `LogStore`. */
 const syncEveryRests = 12;
 
-/** Read at once while looking for a time. */
+/** Size of each read in `findTime`. */
 const searchBytes = 0x8_0000;

@@ -1,22 +1,30 @@
 import { ClusterError } from '../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from './files.js';
 
-/** A file as it was at one moment. It stays readable when it is removed or replaced, and later writes go behind `bytes`. */
+/**
+ * A file in a snapshot. It stays readable when it is removed or replaced, and later writes only append after `bytes`.
+ */
 export interface SnapshotFile {
   readonly path: string;
   readonly bytes: number;
   readonly file: Pick<OpenFile, 'read' | 'close'>;
 }
 
-/** A moment in which nothing in the folder changes. */
+/** A pause during which nothing in the data directory changes. */
 export interface FolderPause {
-  /** The caller closes them. They show one moment only if `resume` is called after this has resolved. */
+  /**
+   * The files of the snapshot, which the caller must close. They are consistent only if `resume` is called after this
+   * promise has resolved.
+   */
   readonly files: Promise<readonly SnapshotFile[]>;
-  /** Idempotent. */
+  /** Ends the pause. Idempotent. */
   readonly resume: () => void;
 }
 
-/** A data folder that can be copied while it is used. The copy is what a killed process leaves. This works because logs only append to their files. */
+/**
+ * Wraps `Files` so that a data directory can be backed up while in use. A snapshot is crash-consistent: it equals what
+ * a killed process would leave. This relies on logs only appending to their files.
+ */
 export class SnapshotFiles implements Files {
   readonly #files: Files;
   #paused: Promise<void> | undefined;
@@ -27,7 +35,7 @@ export class SnapshotFiles implements Files {
     this.#files = files;
   }
 
-  /** Lets running changes end, and holds new ones back. Throws `in-use` during another pause. */
+  /** Waits for running changes and blocks new ones. Throws `in-use` during another pause. */
   pause(): FolderPause {
     if (this.#paused !== undefined) throw new ClusterError('in-use', 'another backup is beginning; try again');
     let release: (() => void) | undefined;

@@ -1,17 +1,19 @@
 /**
- * Small state that survives a restart: positions, sessions, settings, timers. It is held in memory, so reading is immediate, and every
- * change goes to a log that all tables share: one sync makes the changes of all of them safe. Until somebody calls `stored`, a change may wait 40 ms for others.
+ * Small state that survives a restart: positions, sessions, settings, timers. It is held in memory, so reads are
+ * synchronous. Every change goes to a log that all tables share, so one sync makes the changes of all tables durable.
+ * Unless `stored` is called, a change may wait 40 ms to be batched with others.
  *
- * For values that together fit into memory: the one on the log takes 1 GiB of keys and values.
+ * All values together must fit into memory. The log-based implementation holds up to 1 GiB of keys and values.
  */
 export interface StateStore {
   /**
-   * Optional. A positive number, once an opening has found that stored changes may be missing: any key may be absent, have an older value, or be
-   * back after its deletion. An incomplete end counts too, although a power failure leaves one without losing anything that was synced.
-   * It stays over restarts, and each new finding changes it. So a reader that has checked its keys can store it to know that this is done.
+   * Optional. A positive number once an opening has found that stored changes may be missing: any key may be absent,
+   * have an older value, or reappear after its deletion. An incomplete end counts too, although a power failure can
+   * leave one without losing synced data. The id persists across restarts and changes with each new finding, so a
+   * reader can store it to remember that it has checked its keys.
    */
   readonly damageId?: number | undefined;
-  /** Optional. What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
+  /** Optional. Describes what this opening found to be definitely missing. An incomplete end alone does not count. */
   readonly loss?: string | undefined;
   /** Optional. The bytes of its keys and values, and the limit above which it refuses to grow. */
   readonly size?: { readonly bytes: number; readonly bytesMax: number };
@@ -20,26 +22,33 @@ export interface StateStore {
   /** Names of the tables that have keys. */
   tables(): Iterable<string>;
   /**
-   * Applies changes of any tables in order: after a crash all of them are there or none. They can be read at once. Throws, and changes
-   * nothing: `too-large` above 16 MiB together, or if a full store would grow; `overloaded` while too much waits for the disk (see `ready`);
-   * `disk-full`; `disk-failed`. A full store takes changes that are `exempt`: their writer MUST limit them itself, such as by `size`.
-   * With `reserve`, a disk that is nearly full takes them too.
+   * Applies changes to any tables, in order and atomically: after a crash, either all of them are present or none. They
+   * are readable immediately.
+   *
+   * Throws, and changes nothing: `too-large` above 16 MiB in total, or if a full store would grow; `overloaded` while
+   * too much is queued for the disk (see `ready`); `disk-full`; `disk-failed`. A full store still accepts `exempt`
+   * changes, which their writer MUST limit itself, such as by checking `size`. `reserve` changes are also accepted when
+   * the disk is nearly full.
    * @defaultValue 'checked'
    */
   write(changes: readonly StateChange[], limit?: 'checked' | 'exempt' | 'reserve'): void;
-  /** @internal Asked on a full disk. With true, the store takes a value all the same, because it leads to more space. */
+  /**
+   * @internal Called when the disk is full. If it returns true, the store accepts the value anyway, because it will
+   * free space.
+   */
   usesReserve?: ((table: string, key: string) => boolean) | undefined;
   /**
-   * Resolves when every change so far survives a power failure (`synced`), or the end of the process (`written`). All callers of one turn
-   * share one promise. Rejects with `disk-failed` or `disk-full`; the changes can be read all the same, and are stored with the next ones that are.
+   * Resolves when every change so far survives a power failure (`synced`), or the end of the process (`written`). All
+   * callers in one event loop turn share a promise. Rejects with `disk-failed` or `disk-full`; the changes remain
+   * readable, and are stored with the next successful write.
    * @defaultValue 'synced'
    */
   stored(durability?: 'written' | 'synced'): Promise<void>;
-  /** Resolves when `write` has space again after `overloaded`; at once when it has. */
+  /** Resolves when `write` has space again after `overloaded`, or immediately if it has space. */
   ready(): Promise<void>;
   /** Optional. Writes all values again, and removes those that were replaced or deleted from the disk. Rejects like `stored`. */
   rewrite?(): Promise<void>;
-  /** Stores everything; then every method throws `stopped`. */
+  /** Stores all changes. Afterwards every method throws `stopped`. */
   close(): Promise<void>;
 }
 
@@ -50,11 +59,11 @@ export interface StateTable {
   /** The value; its bytes MUST NOT be changed, and stay as they are after later changes. */
   get(key: string): Uint8Array | undefined;
   has(key: string): boolean;
-  /** Keys and values as they are now; changes during the walk MAY be seen. */
+  /** Iterates over the keys and values. Changes during the iteration MAY be visible. */
   entries(): Iterable<readonly [key: string, value: Uint8Array]>;
   /** Like `StateStore.write` with one change. The value is copied. Keys have at most 65,535 bytes of UTF-8. */
   put(key: string, value: Uint8Array): void;
-  /** Without the key nothing happens, and nothing is written. */
+  /** Deletes a key. If the key does not exist, nothing is written. */
   delete(key: string): void;
 }
 

@@ -9,7 +9,7 @@ import type { SegmentFiles } from './segment-files.js';
 import type { StorageMetrics } from './storage-metrics.js';
 import type { SyncGate } from './sync-gate.js';
 
-/** What the logs of one data folder share. */
+/** Dependencies that all logs of one data directory share. */
 export interface StorageContext {
   readonly files: Files;
   readonly clock: Clock;
@@ -19,11 +19,11 @@ export interface StorageContext {
   readonly pool: TargetPool;
   readonly gate: SyncGate;
   readonly disk: DiskWatch;
-  /** Makes the id of a new log: 32 hexadecimal digits. */
+  /** Generates the id of a new log: 32 hexadecimal digits. */
   readonly newId: () => string;
 }
 
-/** What the parts of one log share. */
+/** Dependencies that the components of one log share. */
 export interface LogContext {
   readonly shared: StorageContext;
   readonly name: string;

@@ -2,7 +2,7 @@ import type { Counter, Gauge, Metrics } from '../metrics/api.js';
 import { declareCounter, declareGauge, declareHistogram } from '../metrics/declared-metric.js';
 import type { Latency } from '../metrics/latency.js';
 
-/** The metrics of the data folder. */
+/** The metrics of the data directory. */
 const storageMetrics = {
   freeBytes: declareGauge('scalebus_disk_free_bytes', 'Free space of the disk that holds the data directory'),
   writtenBytes: declareCounter('scalebus_log_written_bytes_total', 'Bytes written to logs'),
@@ -25,7 +25,7 @@ const storageMetrics = {
   ),
 };
 
-/** What storage counts. Labels would name logs, and there may be thousands. */
+/** The storage metrics of a node. They have no label for the log, because there may be thousands of logs. */
 export class StorageMetrics {
   readonly writtenBytes: Counter;
   readonly syncs: Counter;

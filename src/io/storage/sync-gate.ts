@@ -1,12 +1,13 @@
 /**
- * Lets three syncs run at once. Node runs file calls on four threads, which it shares with DNS look-ups: more syncs would stop everything
- * else. One of the places belongs to logs of high priority, so votes and heartbeats of the registry never wait behind bulk writes.
+ * A semaphore that allows three concurrent syncs. Node.js runs file operations and DNS lookups on a pool of four
+ * threads, so more syncs would block everything else. One slot is reserved for high-priority logs, so that the
+ * registry's votes and heartbeats never wait behind bulk writes.
  */
 export class SyncGate {
   readonly #waiting: { readonly isHigh: boolean; readonly enter: () => void }[] = [];
   #running = 0;
 
-  /** Runs the work as soon as there is a place. */
+  /** Runs the work as soon as a slot is free. */
   async run(priority: 'high' | 'normal', work: () => Promise<void>): Promise<void> {
     const place = this.enter(priority);
     if (place !== undefined) await place;
@@ -17,7 +18,10 @@ export class SyncGate {
     }
   }
 
-  /** Takes a place, at once or when the result resolves. The caller MUST call `leave` after that. */
+  /**
+   * Acquires a slot. Returns `undefined` if one was free, or else a promise that resolves once it is acquired. The
+   * caller MUST call `leave` afterwards.
+   */
   enter(priority: 'high' | 'normal'): Promise<void> | undefined {
     const isHigh = priority === 'high';
     if (!this.#hasPlace(isHigh)) return new Promise((enter) => this.#waiting.push({ isHigh, enter }));

@@ -1,7 +1,10 @@
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.js';
 
-/** The timer of `WriteCoalescer`. It follows the wall clock, so all logs of a node write in one turn, and the file system can join their syncs. */
+/**
+ * The timer of `WriteCoalescer`. Ticks are aligned to the wall clock, so all logs of a node write in the same turn, and
+ * the file system can merge their syncs.
+ */
 export class WriteTick {
   readonly #clock: Clock;
   readonly #write: () => void;
@@ -13,7 +16,7 @@ export class WriteTick {
     this.#write = write;
   }
 
-  /** Returns true if a record that comes now may wait: `write` follows within one tick. */
+  /** Returns true if the write of a new record may be deferred. `write` is then called within one tick. */
   takes(): boolean {
     if (!this.#coalescer.take(this.#clock.now())) return false;
     if (this.#cancel === undefined) this.#plan();

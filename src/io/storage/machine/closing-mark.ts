@@ -1,14 +1,14 @@
 import { BatchHeader, batchHeaderBytes, batchKinds, type Checksum, getU64, setU64 } from './layout.js';
 
 /**
- * A mark at the end of a log says that everything before it is synced. It is written when a log is closed, and when nothing came for a while, so that the
- * next opening need not read the last segment. The log goes on behind it.
+ * A closing mark at the end of a log states that everything before it is synced, so the next open need not scan the
+ * last segment. It is written when a log is closed or has been idle for a while. Later records are appended after it.
  */
 
-/** Bytes of a mark. */
+/** Size of a closing mark. */
 export const closingBytes: number = batchHeaderBytes + 8;
 
-/** What a mark says. */
+/** The state of the log that a closing mark records. `life` is the generation. */
 export interface Closing {
   readonly first: number;
   readonly next: number;
@@ -17,7 +17,7 @@ export interface Closing {
   readonly timeMs: number;
 }
 
-/** Returns the mark for the end of a segment. */
+/** Encodes a closing mark for the segment with this checksum seed. */
 export function encodeClosing(closing: Closing, seed: number, checksum: Checksum): Uint8Array {
   const bytes = new Uint8Array(closingBytes);
   const view = new DataView(bytes.buffer);
@@ -34,7 +34,7 @@ export function encodeClosing(closing: Closing, seed: number, checksum: Checksum
   return bytes;
 }
 
-/** Reads the last bytes of a segment; `undefined` when they are no mark. */
+/** Decodes the last bytes of a segment. Returns `undefined` if they are not a valid closing mark. */
 export function readClosing(bytes: Uint8Array, seed: number, checksum: Checksum): Closing | undefined {
   if (bytes.length !== closingBytes) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

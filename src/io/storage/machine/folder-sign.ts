@@ -1,25 +1,28 @@
 import { readField } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 
-/** What a data folder says about itself. */
+/**
+ * The manifest of a data directory: its format version, the release that wrote it, and the name of the node that last
+ * used it.
+ */
 export interface FolderSign {
   readonly format: number;
   readonly writtenBy: string;
   readonly node: string | undefined;
 }
 
-/** The file of the sign, and its copy. The first one that is whole counts. */
+/** The manifest file and its backup. The first intact one is used. */
 export const signFiles = ['scalebus.json', 'scalebus.json.copy'] as const;
 
 const checkMark = ',"check":';
 
-/** One line of JSON. Its last field is the hash of the text before it. */
+/** Encodes a manifest as one line of JSON. The last field, `check`, is a hash of everything before it. */
 export function signToText({ format, writtenBy, node }: FolderSign): string {
   const head = JSON.stringify({ format, writtenBy, node }).slice(0, -1);
   return `${head}${checkMark}${hashText(head) >>> 0}}\n`;
 }
 
-/** Throws for a damaged text. Earlier releases wrote no `check`. */
+/** Parses a manifest, and throws if it is corrupt. `check` is optional, because earlier releases did not write it. */
 export function textToSign(text: string): FolderSign {
   const sign: unknown = JSON.parse(text);
   const [format, node, check] = ['format', 'node', 'check'].map((field) => readField(sign, field));

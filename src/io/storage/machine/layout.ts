@@ -1,32 +1,35 @@
 import { bytesToHex, hexInto } from './log-id.js';
 
 /**
- * The bytes of a log file: two copies of a segment header, then batches. docs/reference/formats.md describes the same for readers
- * who write their own. All numbers are little-endian.
+ * The binary layout of a segment file: two copies of the segment header, then batches. All numbers are little-endian.
+ * docs/reference/formats.md describes the format for people who write their own reader.
  */
 
 /** The version that this code writes. Files of a higher one are refused. */
 export const logFormatVersion = 1;
 
-/** Where the first batch of a segment begins. */
+/** Offset of the first batch in a segment. */
 export const segmentStart = 128;
 
-/** Bytes of a batch before its body. */
+/** Size of a batch header. */
 export const batchHeaderBytes = 56;
 
-/** Bytes of an origin, at the beginning of a body whose flag says so. */
+/** Size of the `BatchOrigin` that starts the body of a batch with the `origin` flag. */
 export const originBytes = 40;
 
-/** Batches begin at multiples of this. */
+/** Batches begin at offsets that are multiples of this value. */
 export const batchAlignment = 8;
 
-/** Longest body: one record of 16 MiB with its topic and headers. Also the most that a reader allocates for a header it believes. */
+/**
+ * Maximum size of a batch body: one record of 16 MiB with its topic and headers. It also bounds what a reader allocates
+ * for a valid header.
+ */
 export const bodyBytesMax = 0x102_0000;
 
 /** CRC-32 as in zlib, continued from `start`. */
 export type Checksum = (bytes: Uint8Array, start?: number) => number;
 
-/** What a segment says of itself. */
+/** The header of a segment: the log's id, the first sequence, the generation (`life`) and the creation time. */
 export interface SegmentHeader {
   readonly id: string;
   readonly first: number;
@@ -34,15 +37,18 @@ export interface SegmentHeader {
   readonly createdMs: number;
 }
 
-/** The result of reading a segment header. The seed starts the checksums of its batches, so that no other file's batches look valid. */
+/**
+ * The result of reading a segment header. `seed` initializes the checksums of the segment's batch headers, so that
+ * batches from another file fail validation.
+ */
 export type SegmentHeaderRead =
   | { readonly kind: 'good'; readonly header: SegmentHeader; readonly seed: number }
   | { readonly kind: 'damaged' }
   | { readonly kind: 'newer'; readonly version: number };
 
-// The text `SBL1`.
+// The ASCII bytes `SBL1`.
 const segmentMagic = 0x314c4253;
-/** The text `SBB1`, with which a batch begins. */
+/** The ASCII bytes `SBB1`, with which every batch begins. */
 export const batchMagic = 0x31424253;
 const copyBytes = 64;
 const seedAt = copyBytes - 4;
@@ -59,12 +65,12 @@ export function encodeSegmentHeader(header: SegmentHeader, checksum: Checksum): 
   setU64(view, 32, header.createdMs);
   view.setUint32(40, header.life, true);
   view.setUint32(seedAt, checksum(bytes.subarray(0, seedAt)), true);
-  // One damaged byte in the only copy would make the whole file unreadable.
+  // Write the header twice, so that one corrupt byte does not make the whole file unreadable.
   bytes.copyWithin(copyBytes, 0, copyBytes);
   return bytes;
 }
 
-/** Reads the beginning of a segment. Either copy is enough. */
+/** Parses the segment header. One intact copy is enough. */
 export function readSegmentHeader(bytes: Uint8Array, checksum: Checksum): SegmentHeaderRead {
   const first = readCopy(bytes, 0, checksum);
   return first.kind === 'good' ? first : readCopy(bytes, copyBytes, checksum);
@@ -87,17 +93,21 @@ function readCopy(bytes: Uint8Array, at: number, checksum: Checksum): SegmentHea
   return { kind: 'good', header, seed };
 }
 
-/** What a batch holds. `closed` stands at the end of a log that was closed cleanly; its body is the log's first sequence. */
+/**
+ * The kinds of batches. `closed` is the closing mark at the end of a cleanly closed log; its body is the log's first
+ * sequence.
+ */
 export const batchKinds = { records: 0, closed: 1 } as const;
 
 /** Bits of a batch's flags. */
 export const batchFlags = { origin: 1 } as const;
 
 /**
- * The fields before a body. One object is used for many batches: reading allocates nothing.
+ * The header of a batch. It is mutable, so that one object can be reused for many batches.
  *
- * `unsynced` is how many sequences before `first` were not synced when this batch was written. It tells which records are surely on the disk, and
- * damage to them from a write that a power failure interrupted.
+ * `unsynced` is the number of sequences before `first` that were not yet synced when this batch was written. It shows
+ * which records are certainly on disk, so recovery can distinguish their corruption from a write that a power failure
+ * interrupted.
  */
 export class BatchHeader {
   bodyBytes = 0;
@@ -120,7 +130,7 @@ export class BatchHeader {
     return paddedBytes(this.bodyBytes);
   }
 
-  /** Writes the fields at `at`, with the checksum that the segment's seed begins. */
+  /** Writes the header at `at`, with a checksum that starts from the segment's seed. */
   write(view: DataView, at: number, seed: number, checksum: Checksum): void {
     view.setUint32(at, batchMagic, true);
     view.setUint32(at + 4, this.bodyBytes, true);
@@ -139,7 +149,7 @@ export class BatchHeader {
     view.setUint32(at + 52, checksum(bytesOf(view, at, at + 52), seed), true);
   }
 
-  /** Reads the fields at `at`; false when they are not those of a batch of this segment. */
+  /** Reads the header at `at`. Returns false if the bytes are not a valid batch header of this segment. */
   read(view: DataView, at: number, seed: number, checksum: Checksum): boolean {
     if (view.byteLength - at < batchHeaderBytes || view.getUint32(at, true) !== batchMagic) return false;
     if (view.getUint32(at + 52, true) !== checksum(bytesOf(view, at, at + 52), seed)) return false;
@@ -157,12 +167,12 @@ export class BatchHeader {
   }
 }
 
-/** Bytes that a batch with such a body takes in the file. */
+/** Size of a batch in the file, including header and padding. */
 export function paddedBytes(bodyBytes: number): number {
   return Math.ceil((batchHeaderBytes + bodyBytes) / batchAlignment) * batchAlignment;
 }
 
-/** Where the next batch may begin at the earliest, from a place in the file. */
+/** Rounds an offset up to the next one at which a batch may begin. */
 export function alignedAt(at: number): number {
   return Math.ceil(at / batchAlignment) * batchAlignment;
 }
@@ -173,7 +183,7 @@ export function setU64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / 0x1_0000_0000), true);
 }
 
-/** Reads eight bytes; what `setU64` wrote comes back exactly. */
+/** Reads an integer that `setU64` has written. */
 export function getU64(view: DataView, at: number): number {
   return view.getUint32(at + 4, true) * 0x1_0000_0000 + view.getUint32(at, true);
 }

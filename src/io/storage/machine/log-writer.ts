@@ -9,83 +9,118 @@ import { SyncPlan } from './sync-plan.js';
 import type { TargetPool } from './target-pool.js';
 import { WriterSegment } from './writer-segment.js';
 
-/** What the writer asks of its driver. Answers come by `wrote`, `writeFailed`, `synced`, `syncFailed`, never inside the call. */
+/**
+ * The I/O that a `LogWriter` requests from its driver, and its notifications. The driver reports results through
+ * `wrote`, `writeFailed`, `synced` and `syncFailed`, never synchronously.
+ */
 export interface WriterEffects {
-  /** Writes the parts at a place of the segment's file. The first write of a new segment begins with its header and creates the file. */
+  /**
+   * Writes the parts at offset `at` of the segment's file. The first write to a new segment starts with its header and
+   * creates the file.
+   */
   write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): void;
-  /** Makes what was written to the segment survive a power failure; for a new file its name too. */
+  /** Makes the writes to the segment durable, including the directory entry of a new file. */
   sync(segment: WriterSegment): void;
-  /** The writer will not use this segment again; called once for each. */
+  /** Releases a segment that the writer will not use again. Called once per segment. */
   leave(segment: WriterSegment): void;
-  /** `storedNext`, `writtenNext` or `syncedNext` may have grown. */
+  /** Reports that `storedNext`, `writtenNext` or `syncedNext` may have advanced. */
   advanced(): void;
-  /** The records from this sequence on could not be stored and were given up. */
+  /** Reports that the records from this sequence on could not be stored and were dropped. */
   gaveUp(from: number, fault: DiskFault): void;
-  /** These records were acknowledged as `written` or `interval`, and their sync failed: they may not survive a power failure. */
+  /**
+   * Reports that the sync failed for records that were already acknowledged as `written` or `interval`. They may not
+   * survive a power failure.
+   */
   doubted(from: number, next: number): void;
 }
 
-/** Why the disk did not do what it was asked. */
+/** The reason why a write or sync failed. */
 export type DiskFault = Extract<ErrorCode, 'disk-full' | 'disk-failed'>;
 
-/** How a writer begins: what recovery found, and the log's options. */
+/** Initial state of a writer: the result of recovery, and the log's options. */
 export interface WriterStart {
   readonly id: string;
   readonly next: number;
-  /** A life that no record of this log has. */
+  /** A new generation, which no record of this log has. */
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
-  /** The file to go on in. */
+  /** The segment to append to. If undefined, the first write creates one. */
   readonly segment: WriterSegment | undefined;
   readonly durability: Durability;
   readonly segmentBytes: number;
-  /** Most bytes that may wait for the disk. */
+  /** Maximum number of bytes that may be queued for the disk. */
   readonly waitingBytesMax: number;
 }
 
 /**
- * Decides what is written and synced, where, and when a record counts as stored.
+ * The write path of one log, as a state machine without I/O. `SegmentLog` drives it. It decides what is written and
+ * synced, to which segment, and when a record counts as stored.
  *
- * Records of one turn form batches. One write and one sync run at a time, and what comes meanwhile goes with the next ones, so one
- * sync makes many records safe. A segment that failed is never used again: what is not stored is written once more to a new segment of a
- * new life, which replaces the records of the old one. If that fails too, the records are given up.
+ * Records of one turn form batches, which move from open to queued, writing, written, and finally stored, when their
+ * buffers are released. At most one write and one sync are in flight. Records that arrive meanwhile join the next ones
+ * (group commit).
+ *
+ * After an I/O error, the writer waits for the operations in flight and abandons the segment. It rewrites the unstored
+ * batches to a new segment in a new generation, which supersedes them in the old one. If the disk is full or that fails
+ * too, they are dropped, and appends are refused until `retry`.
+ *
+ * Invariants:
+ * - `storedNext` never exceeds `next`, and only `restart` moves it back.
+ * - A batch stays in memory until it is stored or dropped.
+ * - The first records of a generation count as stored only once they are synced.
  */
 export class LogWriter {
   readonly #options: WriterStart;
   readonly #pool: TargetPool;
   readonly #checksum: Checksum;
   readonly #syncs: SyncPlan;
-  /** Batches that are not stored, oldest first: `#written` of them were written, the next `#writing` are being written. */
+  /**
+   * Complete batches that are not stored yet, oldest first. The first `#written` have been written, and the next
+   * `#writing` are being written.
+   */
   readonly #queue: PendingBatch[] = [];
   #written = 0;
   #writing = 0;
+  /** The batch that new records are added to. It is not in `#queue` yet. */
   #open: PendingBatch | undefined;
+  /** Buffer size for the next batch, adapted to the recent volume. */
   #openBytes = 1024;
-  /** Records from this sequence on wait for `endTurn`, also when the disk is free. */
+  /**
+   * Batches from this sequence on are not written before `endTurn`, even if the disk is idle. `Infinity` if nothing is
+   * held.
+   */
   #heldFrom = Infinity;
   #segment: WriterSegment | undefined;
-  /** This segment counts as full. */
+  /** A segment that `endSegment` has ended early. It is treated as full. */
   #ended: WriterSegment | undefined;
+  /** `requestSync` has requested a sync of all records before this sequence. */
   #syncWanted = 0;
+  /** True if the pending sync has already been deferred once for a write in flight. */
   #syncWaited = false;
   #life: number;
-  /** The first sequence of this life; 0 when the life is on the disk in any case. */
+  /** First sequence of the current generation, or 0 if the generation is already durable. */
   #lifeFirst: number;
   #term: number;
   #timeMs: number;
   /**
-   * The time before it went back, and the segment of that moment. The next header still has that time, because it dates the records before it,
-   * and the clock that is wrong may be the present one.
+   * Set when the clock has jumped back: the previous time, and the segment that was current. The next segment header
+   * still gets that time, because it dates the records before it, and it may be the present clock that is wrong.
    */
   #former: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
   #next: number;
   #writtenNext: number;
   #storedNext: number;
+  /** Total size of the batches in `#queue`. */
   #waitingBytes = 0;
+  /** An I/O error that `#recover` has not handled yet. No new write starts while it is set. */
   #fault: DiskFault | undefined;
-  /** The next segment takes over from records that may be in a file and were not stored. */
+  /**
+   * True if the next segment supersedes records that may be in a file but were not stored. It is then created as a
+   * draft.
+   */
   #mustReplace = false;
+  /** Number of recoveries since the last successful sync. */
   #failures = 0;
   #refusal: DiskFault | undefined;
 
@@ -122,33 +157,33 @@ export class LogWriter {
     return Math.max(this.#timeMs, this.#former?.timeMs ?? 0);
   }
 
-  /** The segment that is written now; `undefined` before the first write and after a fault. */
+  /** The segment that is being written. `undefined` before the first write and after an error. */
   get segment(): WriterSegment | undefined {
     return this.#segment;
   }
 
-  /** Everything before this one survives the end of the process. */
+  /** All records before this sequence survive a crash of the process. */
   get writtenNext(): number {
-    // The older files count until a file that replaces their end is complete.
+    // A draft has no effect until it is synced and renamed, so only synced records count until then.
     return this.#segment?.replaces === true ? this.#syncs.syncedNext : this.#writtenNext;
   }
 
-  /** Everything before this one survives a power failure. */
+  /** All records before this sequence survive a power failure. */
   get syncedNext(): number {
     return this.#syncs.syncedNext;
   }
 
-  /** Everything before this one is as safe as the log promises. */
+  /** All records before this sequence are stored with the log's durability. */
   get storedNext(): number {
     return this.#storedNext;
   }
 
-  /** True while nothing is on its way. */
+  /** True if no record is pending and no write or sync is in flight. */
   get isIdle(): boolean {
     return this.#open === undefined && this.#queue.length === 0 && this.#writing === 0 && !this.#syncs.isRunning;
   }
 
-  /** Why no record is taken at present. */
+  /** The error with which appends are currently refused, if any. */
   get refusal(): DiskFault | undefined {
     return this.#refusal;
   }
@@ -163,26 +198,27 @@ export class LogWriter {
     return this.#heldFrom !== Infinity;
   }
 
-  /** False when enough waits to be worth a write of its own. */
+  /** False once enough bytes are queued to justify a write without waiting for the tick. */
   get mayHold(): boolean {
     return this.#waitingBytes < heldBytesMax;
   }
 
-  /** The next record waits for `endTurn`, perhaps over many turns. */
+  /** Defers writing the next record until `endTurn`, which may come many turns later. */
   hold(): void {
     this.#heldFrom = Math.min(this.#heldFrom, this.#next);
   }
 
-  /** The first record that is not stored yet, and was appended at this time or later; `next` when there is none. */
+  /** Returns the first unstored record that was appended at `wallMs` or later, or `next` if there is none. */
   findWaiting(wallMs: number): number {
     const first = this.#queue.find(({ timeMs }) => timeMs >= wallMs)?.first;
     return first ?? this.#next - (this.#open !== undefined && this.#open.timeMs >= wallMs ? this.#open.count : 0);
   }
 
-  /** Takes one record, see `Log.append`. */
+  /** Appends one record; see `Log.append`. */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
     const bytes = recordBytesAtMost(record);
-    // A batch can stay open over many turns. Each time gets its own, because a search by time finds only batches.
+    // A held batch can stay open for many turns. Start a new one when the time advances, because a search by time finds
+    // only batches.
     if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
     let batch = this.#open;
     if (batch === undefined || !batch.fits(bytes)) batch = this.#openBatch(bytes, wallMs, out);
@@ -192,7 +228,7 @@ export class LogWriter {
     return sequence;
   }
 
-  /** Takes a whole batch, see `Log.appendBatch`. */
+  /** Appends a whole batch; see `Log.appendBatch`. */
   appendBatch(batch: NewBatch, wallMs: number, out: WriterEffects): number {
     this.#checkOpen();
     const term = batch.term ?? this.#term;
@@ -207,12 +243,12 @@ export class LogWriter {
     return sequence;
   }
 
-  /** The next write begins a new segment, unless the present one has no records. */
+  /** Makes the next write start a new segment, unless the current one has no records. */
   endSegment(): void {
     if (this.#segment !== undefined && this.#segment.first < this.#writtenNext) this.#ended = this.#segment;
   }
 
-  /** The turn is over: writes what came in it. */
+  /** Closes the open batch, and writes everything that was appended or held. */
   endTurn(out: WriterEffects): void {
     this.#heldFrom = Infinity;
     this.#closeBatch();
@@ -225,12 +261,15 @@ export class LogWriter {
     this.#sync(out);
   }
 
-  /** Takes records again after it has given some up. They go to a new segment, so nothing depends on a file that has failed. */
+  /**
+   * Accepts records again after some were dropped. They go to a new segment, so nothing depends on the file that
+   * failed.
+   */
   retry(): void {
     this.#refusal = undefined;
   }
 
-  /** The log goes on elsewhere, in a segment whose header is synced: its end was cut. Only while idle. */
+  /** Continues in a new segment after a truncation. Its header must be synced, and the writer must be idle. */
   restart(segment: WriterSegment): void {
     const next = segment.first;
     this.#life = segment.life;
@@ -243,7 +282,7 @@ export class LogWriter {
     this.#syncs.reset(next);
   }
 
-  /** The file that is written now is gone. What is not stored goes to a new one. */
+  /** Abandons the current segment because its file is gone. Unstored records are rewritten to a new one. */
   abandon(out: WriterEffects): void {
     this.#fault ??= 'disk-failed';
     this.#recover(out);
@@ -306,7 +345,7 @@ export class LogWriter {
 
   #openBatch(recordBytes: number, wallMs: number, out: WriterEffects): PendingBatch {
     if (this.#open !== undefined) {
-      // More than expected came in one turn: larger batches, and the disk begins while the rest is encoded.
+      // The batch is full: use larger buffers, and start writing while the rest of the turn is encoded.
       this.#openBytes = Math.min(this.#openBytes * 4, this.#pool.bytesMax);
       this.#closeBatch();
       this.#write(out);
@@ -319,7 +358,10 @@ export class LogWriter {
     return batch;
   }
 
-  /** The time only goes back after a clock was far wrong. All later records would have that time otherwise, and none would get old. */
+  /**
+   * Updates the timestamp for new batches. It moves back only if the clock jumped back by more than `lagMsMax`.
+   * Otherwise all later records would keep a time in the far future, and never expire.
+   */
   #setTime(wallMs: number): void {
     if (this.#timeMs - wallMs > lagMsMax) {
       this.#former = { timeMs: this.timeMs, segment: this.#segment };
@@ -333,7 +375,7 @@ export class LogWriter {
     if (batch === undefined) return;
     this.#open = undefined;
     if (batch.count === 0) {
-      // Its only record was refused.
+      // The batch is empty because its only record was rejected.
       this.#pool.give(batch.target);
       return;
     }
@@ -347,7 +389,7 @@ export class LogWriter {
     this.#queue.push(batch);
   }
 
-  /** Begins a write of what waits, unless one is under way. */
+  /** Starts writing the queued batches, unless a write is in flight. */
   #write(out: WriterEffects): void {
     const first = this.#queue[this.#written];
     if (first === undefined || first.first >= this.#heldFrom) return;
@@ -366,7 +408,10 @@ export class LogWriter {
     out.write(segment, at, parts);
   }
 
-  /** The next segment waits until a draft has its name: otherwise a crash could leave the end of a log without its middle. */
+  /**
+   * Whether a full draft must be synced and renamed before the next segment starts. Otherwise a crash could leave a
+   * hole in the log.
+   */
   #mustWaitForSync(): boolean {
     const segment = this.#segment;
     return segment !== undefined && segment.replaces && this.#isFull(segment);
@@ -389,12 +434,12 @@ export class LogWriter {
     return segment;
   }
 
-  /** Begins a sync if somebody waits for one. */
+  /** Starts a sync if the durability or `requestSync` requires one. */
   #sync(out: WriterEffects): void {
     const isPromised = this.#options.durability === 'synced' || !this.#isLifeSafe();
     const wanted = isPromised ? this.#writtenNext : Math.min(this.#syncWanted, this.#writtenNext);
     if (wanted <= this.#syncs.syncedNext || this.#syncs.isRunning) return;
-    // The write that is under way may belong to the same turn: waiting for it once makes one sync of two.
+    // The write in flight may belong to the same turn. Waiting for it once merges two syncs into one.
     if (this.#writing > 0 && !this.#syncWaited) {
       this.#syncWaited = true;
       return;
@@ -405,8 +450,9 @@ export class LogWriter {
   }
 
   /**
-   * The first records of a life are synced whatever the durability. Otherwise a power failure could take every trace of the life; the next
-   * opening would use its number again, and receivers would take new records for repetitions.
+   * Whether the current generation is durable. Its first records are synced regardless of the log's durability.
+   * Otherwise a power failure could erase every trace of it, the next open would reuse its number, and receivers would
+   * discard new records as duplicates.
    */
   #isLifeSafe(): boolean {
     return this.#syncs.syncedNext > this.#lifeFirst;
@@ -415,7 +461,7 @@ export class LogWriter {
   #advance(out: WriterEffects): void {
     const isPromised = this.#options.durability === 'synced' || !this.#isLifeSafe();
     this.#storedNext = Math.max(this.#storedNext, isPromised ? this.#syncs.syncedNext : this.#writtenNext);
-    // Otherwise a later record would get its receipt before it is written.
+    // Otherwise a later record would be acknowledged before it is written.
     invariant(this.#storedNext <= this.#next, 'that only appended records count as stored');
     let stored = 0;
     while (stored < this.#written && must(this.#queue[stored], 'a batch').next <= this.#storedNext) stored += 1;
@@ -429,19 +475,22 @@ export class LogWriter {
     this.#pool.give(batch.target);
   }
 
-  /** The first record that is still in memory, or will be. */
+  /** Sequence of the first record that is still in memory, or `next` if there is none. */
   #firstKept(): number {
     return this.#queue[0]?.first ?? this.#next - (this.#open?.count ?? 0);
   }
 
-  /** After a fault, and after everything that was under way: leaves the file, then writes what is not stored to a new one. */
+  /**
+   * Handles a pending error once no I/O is in flight: abandons the segment, then rewrites the unstored records to a new
+   * one or drops them.
+   */
   #recover(out: WriterEffects): void {
     const fault = this.#fault;
     if (fault === undefined || this.#writing > 0 || this.#syncs.isRunning) return;
     this.#fault = undefined;
     this.#failures += 1;
     const first = this.#firstKept();
-    // Readers have seen the stored records, and their writers have receipts.
+    // Stored records cannot be taken back: readers have seen them, and they were acknowledged.
     invariant(first >= this.#storedNext, 'that a fault takes no stored record back');
     const left = this.#syncs.cut(first);
     for (const segment of left) out.leave(segment);
@@ -472,7 +521,11 @@ const refusalTexts: Readonly<Record<DiskFault, string>> = {
   'disk-failed': 'the disk failed; the log tries it again within five seconds',
 };
 
+/** Queued bytes from which records are no longer held for the tick. */
 const heldBytesMax = 0x2_0000;
 
-/** Most bytes of one write: enough for the full speed of a disk, and soon over. */
+/**
+ * Size at which no more batches are added to a write. It is enough for full disk throughput, and still completes
+ * quickly.
+ */
 const writeBytesMax = 0x10_0000;

@@ -11,15 +11,21 @@ import {
 import { hexInto } from './log-id.js';
 import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
 
-/** Where a batch goes, and what its header says of the log at that moment. */
+/**
+ * The values of a batch header that depend on where and when the batch is written: the generation (`life`), the
+ * segment's checksum seed, and the sync position.
+ */
 export interface BatchPlace {
   readonly life: number;
   readonly seed: number;
-  /** Everything before this sequence was synced. */
+  /** All records before this sequence have been synced. */
   readonly synced: number;
 }
 
-/** A batch on its way to the disk. Its bytes stay until it is stored, because a write that fails is repeated in another file. */
+/**
+ * A batch that is not stored yet. Its bytes stay in memory until then, because a failed write is repeated in another
+ * file.
+ */
 export class PendingBatch {
   readonly target: RecordTarget;
   readonly term: number;
@@ -37,7 +43,7 @@ export class PendingBatch {
     this.term = term;
   }
 
-  /** Makes one of encoded records. */
+  /** Creates a batch from already encoded records. */
   static copy(batch: NewBatch, timeMs: number, term: number): PendingBatch {
     const originLength = batch.origin === undefined ? 0 : originBytes;
     const target = newTarget(paddedBytes(originLength + batch.body.length));
@@ -69,12 +75,14 @@ export class PendingBatch {
     this.count += 1;
   }
 
-  /** Returns the bytes for the file. A batch that is written again, elsewhere, gets another header. */
+  /**
+   * Fills in the header and returns the bytes to write. It can be called again to rewrite the batch to another segment.
+   */
   seal(place: BatchPlace, checksum: Checksum): Uint8Array {
     const { bytes, view } = this.target;
     if (this.#bodyChecksum < 0) {
       this.#bodyChecksum = checksum(bytes.subarray(batchHeaderBytes, this.#end));
-      // The buffer may have been used before.
+      // Zero the padding, because the buffer may have been used before.
       bytes.fill(0, this.#end, this.bytes);
     }
     sealing.bodyBytes = this.#end - batchHeaderBytes;
@@ -103,5 +111,5 @@ export class PendingBatch {
   }
 }
 
-/** Used for one header at a time. */
+/** Scratch header that all calls of `seal` share. */
 const sealing = new BatchHeader();

@@ -3,14 +3,17 @@ import { batchFlags, type BatchHeader, getU64, originBytes } from './layout.js';
 import { bytesToHex } from './log-id.js';
 import { sliceRecords } from './record-cursor.js';
 
-/** The part of a batch that a reader wants. */
+/** The range of sequences that a reader requests. */
 export interface WantedRange {
   readonly from: number;
-  /** Sequence after the last one. */
+  /** Exclusive end of the range. */
   readonly limit: number;
 }
 
-/** Makes a batch for readers of one in a file, without copying its records. `undefined` when it has none of those that are wanted. */
+/**
+ * Converts a batch from a file into a `RecordBatch` that is limited to `range`, without copying its records. Returns
+ * `undefined` if no record is in the range.
+ */
 export function readBatch(header: BatchHeader, body: Uint8Array, range: WantedRange): RecordBatch | undefined {
   const hasOrigin = (header.flags & batchFlags.origin) !== 0;
   const records = hasOrigin ? body.subarray(originBytes) : body;
@@ -31,7 +34,10 @@ export function readBatch(header: BatchHeader, body: Uint8Array, range: WantedRa
   return hasOrigin ? { ...batch, origin: readOrigin(body, header, first, next) } : batch;
 }
 
-/** A part of a batch covers a part of its origin, as long as no filter left records out. */
+/**
+ * Reads the origin of a batch. Its range is narrowed to match a partial batch, unless a filter has omitted records, so
+ * that the sequences do not map one-to-one.
+ */
 function readOrigin(body: Uint8Array, header: BatchHeader, first: number, next: number): BatchOrigin {
   const view = new DataView(body.buffer, body.byteOffset, originBytes);
   const [originFirst, originNext] = [getU64(view, 24), getU64(view, 32)];

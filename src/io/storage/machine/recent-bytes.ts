@@ -1,16 +1,18 @@
 import { emptyBytes } from '../../../base/bytes.js';
 
-/** For a longer write, a call of the system costs less than the copy. */
+/** Largest write that is cached. For a larger one, a system call costs less than the copy. */
 const writeBytesMax = 0x1_0000;
 
-/** The last few writes to one file. A reader that follows the end of a log gets them without a call of the system. */
+/**
+ * A cache of the last few writes to one file, from which a reader that tails the log is served without a system call.
+ */
 export class RecentBytes {
   #bytes: Uint8Array = emptyBytes;
-  /** The part of the file that is here. */
+  /** The cache holds the file's bytes from offset `#start` to `#end`. */
   #start = 0;
   #end = 0;
 
-  /** The parts were written from the place `at`. They are copied. */
+  /** Copies parts that were written at offset `at` into the cache. */
   add(at: number, parts: readonly Uint8Array[]): void {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
     if (length > writeBytesMax) return;
@@ -25,7 +27,7 @@ export class RecentBytes {
     }
   }
 
-  /** A copy of this part of the file, if all of it is here. */
+  /** Returns a copy of a range of the file, if all of it is cached. */
   find(at: number, length: number): Uint8Array | undefined {
     if (at < this.#start || at + length > this.#end) return undefined;
     return this.#bytes.slice(at - this.#start, at - this.#start + length);
